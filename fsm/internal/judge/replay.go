@@ -16,42 +16,49 @@ import (
 )
 
 // A replayer judges the requests of a history again, one at a time and in a given order, in its own copy of the instance. It changes
-// neither the instance nor its record. The judge counts and reports nothing meanwhile, and puts all that into the replayResult.
+// neither the instance nor its record. Meanwhile the judge counts and reports nothing: what it would have counted goes into the embedded
+// replayResult.
 //
-// The steps that the replayer has taken have consecutive ranks after the saved state, and the others are unranked. From the state unpaid at
-// rank 1, taking pay (seq 3) and pack (seq 2) gives them the ranks 2 and 3, and leaves the copy packed. The caller still has to let those
-// deadlines pass that the timers have reported.
+// The steps that the replayer has judged have consecutive ranks after the saved state at which it began, and the others have no rank yet.
+// From the state unpaid at rank 1, judging pay (seq 3) and pack (seq 2) gives them the ranks 2 and 3, and leaves the copy packed. A
+// replayer does not know which deadlines have passed: the caller must still expire those that the shard's timers have reported.
 type replayer struct {
 	*replayResult
 	judge   *Judge
 	version *SpecVersionState
-	// in is the copy of the instance, the same as rec.Live.
+	// in is the replayer's own copy of the instance, in which it judges the steps. rec.Live points to the same copy.
 	in *Instance
 	replayProgress
-	// oftenLate is set if more than one of the replayed steps arrived late. The replay then saves states more densely.
+	// oftenLate is set if more than one of the replayed steps arrived late. More late steps are then likely, so the replay saves states at
+	// shorter intervals, which keeps later replays short.
 	oftenLate bool
 }
 
-// replayProgress is how far a replay has come, with what it needs to set the flag NewestSoFar on its next step.
+// replayProgress is how far a replay has come. It also has what it takes to tell whether the next step is the newest so far (the flag
+// NewestSoFar): no step of a lower rank has a later time, or has waited in vain for a cause.
 type replayProgress struct {
-	// rank is the rank of the step that was judged last, and highestSeq the highest sequence number so far.
+	// rank is the rank of the step that the replay has judged last, and highestSeq the highest sequence number up to that rank.
 	rank, highestSeq uint64
-	// latestTime is the latest time of a step so far. hasAllCauses is set unless one of these steps has waited in vain for a cause.
+	// latestTime is the latest time of the steps that the replay has passed. hasAllCauses is set unless one of these steps names a cause
+	// for which it has waited in vain.
 	latestTime   int64
 	hasAllCauses bool
 }
 
-// A requestSeqs identifies the steps that one request has stored in a history. They move together when the order changes.
+// A requestSeqs has the sequence numbers of the steps that one request has stored in a history: the step that it asked for, and possibly an
+// implied step before that. The two move together when the order changes.
 type requestSeqs struct {
-	// seq is the sequence number of the request's own step, and impliedSeq that of the implied step before it, or 0.
+	// seq is the sequence number of the step that the request asked for, and impliedSeq that of the implied step before it, or 0.
 	seq, impliedSeq uint64
 }
 
-// unranked is the Step.RankOffset of a step that the replay has not judged yet.
+// unranked says that a step has no rank yet, since the running replay has not judged it. It is a value of Step.RankOffset, which otherwise
+// is a step's rank less its sequence number.
 const unranked = math.MaxInt16
 
-// newReplayer returns a replayer whose copy of the instance from is set back to the saved state base. requests has all requests after that
-// state, in the order in which to judge them. rec supplies the key and the earlier versions.
+// newReplayer returns a replayer with a copy of the given instance (the parameter from), set back to the saved state base. requests has all
+// requests after that state, in the order in which to judge them. The instance's record rec supplies only its key, its version, and the
+// versions from which it was migrated.
 func newReplayer(j *Judge, rec *InstanceRecord, version *SpecVersionState, from *Instance, base *statev1.SavedState, requests []requestSeqs) *replayer {
 	scratch, in := NewInstance()
 	scratch.Key, scratch.Spec, scratch.EarlierVersions = rec.Key, rec.Spec, rec.EarlierVersions
@@ -79,7 +86,8 @@ func newReplayer(j *Judge, rec *InstanceRecord, version *SpecVersionState, from 
 	return r
 }
 
-// takeAll judges all requests in their order, and saves states on the way. It stops at a request that is refused.
+// takeAll judges all requests of the replay in their order, and saves states on the way. It stops early if the judge refuses a request,
+// because its transition cannot be derived at its new rank.
 func (r *replayer) takeAll() {
 	postponed, save := r.postponedSteps(), r.saveIfDue
 	if r.judge.Entry.Level < feature.Overlap {
@@ -91,7 +99,8 @@ func (r *replayer) takeAll() {
 	}
 }
 
-// take judges the request e next. If the request needs an implied step in this order and has none, take adds one and records it in e.
+// take judges the request e as the next one of the replay. If the request needs an implied step in this order and has none, take adds one
+// to the history, and puts its sequence number into e.
 func (r *replayer) take(e *requestSeqs) {
 	j, in, now := r.judge, r.in, r.judge.Entry.Now
 	j.replaying, r.judgingSeq = r.replayResult, e.seq
@@ -126,8 +135,9 @@ func (r *replayer) take(e *requestSeqs) {
 	in.OrderUnknown = in.OrderUnknown || stored.againstTimes()
 }
 
-// assignNextRank gives the stored step seq the next rank, and judges it there by plan[0]. An empty plan means that it is no step at this
-// rank, and it is set aside.
+// assignNextRank gives the stored step seq the next rank of the replay, and judges it there. plan[0] has the transition that was derived
+// for it at that rank. If plan is empty, the request means no step there, as when it only names the state that the instance is in; the step
+// then stays in the history, but changes nothing.
 func (r *replayer) assignNextRank(seq uint64, stored Step, plan []StepFromObservation) {
 	r.rank++
 	r.highestSeq = max(r.highestSeq, seq)
@@ -138,7 +148,8 @@ func (r *replayer) assignNextRank(seq uint64, stored Step, plan []StepFromObserv
 	}
 }
 
-// postponedSteps returns the sequence numbers of the replayed steps that are ranked later than their times say.
+// postponedSteps returns the sequence numbers of the replayed steps that a search for a better order has ranked later than their event
+// times say.
 func (r *replayer) postponedSteps() (list []uint64) {
 	for _, e := range r.requests {
 		if r.in.History.At(e.seq).againstTimes() {
@@ -148,8 +159,9 @@ func (r *replayer) postponedSteps() (list []uint64) {
 	return list
 }
 
-// saveIfDue saves the state of the replay before the requests in rest, if that is due. While one of the steps in postponed is still to
-// come, it puts the saving off, but not for ever: an instance with many races may always have such a step.
+// saveIfDue saves the state of the replayed instance, if it is time for another saved state. rest has the requests that are not judged yet,
+// and postponed the steps that are ranked later than their times say. While such a step is overtaken and still to come, saving is put off,
+// but not for ever: an instance with many races may always have one.
 func (r *replayer) saveIfDue(rest []requestSeqs, postponed []uint64) {
 	in, apart := r.in, r.version.savedStateInterval()
 	if r.oftenLate && r.rank > apart && len(rest) <= denseSteps {
@@ -177,25 +189,29 @@ func (r *replayer) saveIfDue(rest []requestSeqs, postponed []uint64) {
 // If a wallet is replayed with a withdrawal before its deposit, findings has the broken rule. In the other order it is empty, so that the
 // revision withdraws the finding. Forbidden steps are not among the findings: the history of the copy has their verdicts.
 type replayResult struct {
-	// rec.Live is the copy of the instance, and requests has the replayed requests in the order of the replay.
+	// rec is a scratch record, whose live instance is the copy in which the replay has judged the steps. requests has the replayed
+	// requests, in the order of the replay.
 	rec      *InstanceRecord
 	requests []requestSeqs
-	// refused is set if the transition of the step refusedSeq cannot be derived at its new rank. The replay has ended there.
+	// refused is the error with which the replay has ended early, or nil. The transition of the step with the sequence number refusedSeq
+	// could not be derived at its new rank.
 	refused    *refusal.Error
 	refusedSeq uint64
 
-	// findings has the findings of rules and their withdrawals, in the order in which they were made.
+	// findings has the findings of rules that the replay has made or withdrawn, in that order of events.
 	findings []replayFinding
-	// passed has an element for each step that has fulfilled rules: the set of these rules, in which bit n stands for rule n.
+	// passed has an element for each replayed step that has fulfilled rules: the set of these rules, in which bit n stands for rule n.
 	passed []uint64
-	// signs has the signs of the amounts that the rules with a limit on a sum have seen.
+	// signs records, for each rule that limits a sum, whether the replayed amounts have moved the sum toward the limit or away from it. A
+	// rule whose sum only moves away can never fail.
 	signs rules.AmountSigns
-	// impossible has the sequence numbers of the steps whose times cannot be true.
+	// impossible has the sequence numbers of the replayed steps whose event times cannot be true.
 	impossible []uint64
 
-	// judgingSeq is the own step of the request that is being judged, also while its implied step is.
+	// judgingSeq is the sequence number of the step whose request the replay is judging. It is the same while the implied step before that
+	// step is judged.
 	judgingSeq uint64
-	// faultsOnly is set if the replay only tries out orders, so that nothing but its faults matters.
+	// faultsOnly is set if the replay only tries out orders of the steps, so that the judge may skip all work that decides no fault.
 	faultsOnly bool
 }
 
@@ -203,12 +219,12 @@ type replayResult struct {
 type replayFinding struct {
 	*typesv1.Finding
 	faultKey
-	// silent is set for a finding that is counted, but not reported.
+	// silent is set if the finding is to be counted, but not reported in the feed: it says that a rule is unchecked, which was so before.
 	silent bool
 }
 
-// faults returns all that the replay holds against its instance: forbidden steps, timeouts, broken rules and missed deadlines. From
-// feature.Reconsider on, a missed deadline does not count if a later step has withdrawn it.
+// faults returns all faults of the instance in the replayed order: forbidden steps, timeouts, broken rules and missed deadlines. If the
+// feature level is at least feature.Reconsider, a missed deadline does not count once a later step has withdrawn it.
 func (r *replayResult) faults(version *SpecVersionState, level uint32) (list []faultKey) {
 	h := &r.rec.Live.History
 	for _, e := range r.requests {
@@ -223,8 +239,8 @@ func (r *replayResult) faults(version *SpecVersionState, level uint32) (list []f
 	return list
 }
 
-// netCount returns how often the replay has made the finding what, less how often it has withdrawn it. It counts either the silent findings
-// or the reported ones.
+// netCount returns how often the replay has made the finding with the given key, less how often it has withdrawn it. If silent is set, it
+// counts only the findings that are not reported in the feed, and otherwise only the reported ones.
 func (r *replayResult) netCount(what faultKey, silent bool) (n int) {
 	for _, f := range r.findings {
 		if f.faultKey != what || f.silent != silent {
@@ -239,7 +255,8 @@ func (r *replayResult) netCount(what faultKey, silent bool) (n int) {
 	return n
 }
 
-// nameOf returns the possible deviation that names the fault f of the replay. The caller sets its reason.
+// nameOf returns the possible deviation under which the fault f of the replay would be listed: its transition, its rule, or the state that
+// has timed out. The caller adds the reason why the fault is not proved.
 func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
 	h := &r.rec.Live.History
 	switch {
@@ -251,7 +268,8 @@ func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
 		return &possible.Deviation{Kind: f.kind, Rule: f.rule, Seqs: []uint64{f.seq}}
 	}
 	seq := f.seq
-	if implied := h.Before(seq); h.At(seq).Judgement == nil && h.Has(implied) { // the forbidden step is the implied step before it
+	// The step f.seq has not deviated itself, so the implied step before it is the forbidden one.
+	if implied := h.Before(seq); h.At(seq).Judgement == nil && h.Has(implied) {
 		seq = implied
 	}
 	return possible.OfStep(*h.At(seq).T, f.seq)
@@ -259,10 +277,12 @@ func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
 
 // A faultKey identifies a fault or a finding within one instance, so that the faults of different orders can be compared.
 type faultKey struct {
-	// seq is the step at fault. For a deadline it is the step that opened it, and for the transition timeout the step before the wait.
+	// seq is the sequence number of the step at fault. For a deadline that is the step that opened it, and for the transition timeout the
+	// step after which no other came in time.
 	seq  uint64
 	kind typesv1.ReportKind
-	// rule is empty for a forbidden step and for a timeout. key has the values of the finding's key, or the state that has timed out.
+	// rule is the name of the rule, and empty for a forbidden step or a timeout. key tells the findings of one rule and step apart: it has
+	// the joined values by which the rule groups steps, such as an item's id. For the timeout of a state, it is that state.
 	rule, key string
 }
 
@@ -271,19 +291,19 @@ func faultOf(f *typesv1.Finding) faultKey {
 	return faultKey{f.Seq, f.Kind, f.Rule, strings.Join(f.Key, "\x00")}
 }
 
-// undecidedFault returns the key of a fault that the step seq has stored as undecided.
+// undecidedFault returns the key of u, a fault that is stored with the step seq because a search for a better order has given up on it.
 func undecidedFault(seq uint64, u *statev1.UndecidedFault) faultKey {
 	return faultKey{seq, u.Kind, u.Rule, u.Key}
 }
 
-// timeoutFault returns the fault of the transition timeout after a step.
+// timeoutFault returns the key of the fault that no step has followed the step seq within the transition timeout.
 func timeoutFault(seq uint64) faultKey { return faultKey{seq: seq, kind: rules.Timeout} }
 
 // isDeadline reports whether the fault is a missed deadline or a timeout.
 func (f faultKey) isDeadline() bool { return f.kind == rules.Overdue || f.kind == rules.Timeout }
 
-// matches reports whether f and o, faults of two orders, are the same fault. Two missed deadlines of one rule and key match whichever steps
-// have opened them.
+// matches reports whether f and o, which come from two orders of the same steps, are the same fault. Two missed deadlines of one rule and
+// key match even if different steps have opened them.
 func (f faultKey) matches(o faultKey) bool {
 	if f.isDeadline() {
 		o.seq = f.seq

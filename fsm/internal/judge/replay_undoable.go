@@ -11,44 +11,48 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// An undoableReplay is a replay that can take its steps back, like a stack. It is the reorder.Judge through which that package tries out
-// orders of an instance's steps. It uses Judge.JudgeStep like any replay, so no second judge can drift from the first.
+// An undoableReplay is a replay that can take its steps back, like a stack. Package reorder drives it, as a reorder.Judge, to try out
+// orders of an instance's steps. It judges with Judge.JudgeStep like any replay, so a trial order gets the same verdicts as a real one.
 type undoableReplay struct {
 	*replayer
 	search *orderSearch
-	// order has the requests of the search in the order by version and time. Package reorder names a step by its index here. They are also
-	// the last steps of recent.
+	// order has the requests whose orders are tried out, sorted by version and time. Package reorder names a step by its index here. recent
+	// tells which of the instance's latest steps race; its list ends with these requests.
 	order  []requestSeqs
 	recent *recentSteps
-	// timeOrderFaults has the faults of the order by version and time, with the same indexes as reorder.Problem.Faults.
+	// timeOrderFaults has the faults of the order by version and time, which the search tries to avoid. Package reorder names a fault by
+	// its index here.
 	timeOrderFaults []faultKey
-	// causes has the sequence numbers of the steps that other steps name as their causes.
+	// causes has the sequence numbers of the steps that one of the replayed steps names as its cause.
 	causes []uint64
-	// historyHash covers what matters of the steps so far, but is not in the state of the instance: the states to which the causes have
-	// led, and the deadlines and timeouts that were missed.
+	// historyHash is a hash of what matters about the steps judged so far, but is not in the state of the instance: the states after the
+	// steps that others name as causes, and the missed deadlines and timeouts. Orders that differ in it do not count as equivalent.
 	historyHash uint64
-	// frames has an element for each step that is taken and not undone.
+	// frames is the undo stack. For each request that is judged and not taken back, it has what the replay was like before.
 	frames []undoFrame
 }
 
-// An undoFrame has all that taking one request may change in an undoableReplay, as it was before, so that Undo can restore it.
+// An undoFrame is an element of the undo stack of a replay. It has the earlier values of all that judging one request may change, so that
+// undoableReplay.Undo can restore them.
 type undoFrame struct {
 	replayProgress
 	state    string
 	rules    *statev1.RuleState
 	possible *statev1.Possibilities
-	// latestSeq and timedOut are Instance.Latest and Instance.TimedOut.
+	// latestSeq is the sequence number of the instance's latest step before the request was judged. timedOut is that of the last step after
+	// which the transition timeout had been reported, or 0.
 	latestSeq, timedOut uint64
 	historyHash         uint64
-	// findings is the number of findings that the replay had.
+	// findings is the number of findings that the replay had before the request was judged. Undoing the request drops the later ones.
 	findings int
-	// request is nil for the end of the history. steps has copies of the steps that touchedSeqs lists.
+	// request is the request that was judged, or nil if the frame is for the check of deadlines at the end of the history. steps has
+	// earlier copies of the steps that may have changed: the request's step, its implied step, and the latest step before them.
 	request *requestSeqs
 	steps   [3]Step
 }
 
-// newUndoableReplay returns a replay that is ready to take the requests of the search o in any order. The best order of o must still be
-// that by version and time, and timeOrderFaults has its faults. r has the recent steps of that order.
+// newUndoableReplay returns a replay that is ready to judge the requests of the search o in any order. The search must not have left the
+// order by version and time yet. timeOrderFaults has the faults of that order, and r its latest steps.
 func newUndoableReplay(o *orderSearch, r *recentSteps, timeOrderFaults []faultKey) *undoableReplay {
 	u := &undoableReplay{search: o, recent: r, timeOrderFaults: timeOrderFaults}
 	requests := slices.Clone(o.beginning)
@@ -64,8 +68,8 @@ func newUndoableReplay(o *orderSearch, r *recentSteps, timeOrderFaults []faultKe
 	return u
 }
 
-// Take judges the request order[i] after the requests that are taken already, and returns its faults and a hash of the resulting state. i =
-// len(order) stands for the end of the history, where the missed deadlines count.
+// Take judges one more request, and returns its faults and a hash of the resulting state. i is the request's index in the order by version
+// and time. The index after the last request stands for the end of the history, where the missed deadlines count.
 func (u *undoableReplay) Take(i int) reorder.Outcome {
 	in := u.in
 	f := undoFrame{
@@ -94,13 +98,14 @@ func (u *undoableReplay) Take(i int) reorder.Outcome {
 	return outcome
 }
 
-// Undo takes back the last call of Take. Earlier steps keep the findings about their deadlines, which no later step reads.
+// Undo takes back the request that Take has judged last. If that has left a finding about a deadline on an earlier step, the finding stays
+// there; no later step reads it.
 func (u *undoableReplay) Undo() {
 	f, in := &u.frames[len(u.frames)-1], u.in
 	for n, seq := range f.touchedSeqs() {
 		switch was := f.steps[n]; {
 		case !in.History.Has(seq):
-		case was.T == nil: // Take has added this implied step
+		case was.T == nil: // the step did not exist before: it is an implied step that was added for the request
 			in.History.At(seq).RankOffset = unranked
 		case was != *in.History.At(seq):
 			in.History.Set(seq, was)
@@ -111,14 +116,15 @@ func (u *undoableReplay) Undo() {
 	u.frames = u.frames[:len(u.frames)-1]
 }
 
-// Unordered reports whether nothing proves the order of two requests, which it gets as indexes into order.
+// Unordered reports whether nothing proves in which order two requests happened. The arguments are their indexes in the order by version
+// and time.
 func (u *undoableReplay) Unordered(earlier, later int) bool {
 	return u.recent.unordered(u.recentIndex(earlier), u.recentIndex(later))
 }
 
-// Harmless reports whether the request step may as well come before the request other, since that changes nothing for other or for what
-// follows. The step must keep the state, be no cause, and write no rule state that matters to other. No step is harmless near missing
-// steps.
+// Harmless reports whether one request (the parameter step) may as well come before another (the parameter other), since that changes
+// nothing for the second or for what follows. Both are indexes in the order by version and time. The first must keep the instance's state,
+// be the cause of no step, and write no rule state that matters to the second. No request is harmless near missing steps.
 func (u *undoableReplay) Harmless(step, other int) bool {
 	r, i, k := u.recent, u.recentIndex(step), u.recentIndex(other)
 	if r.mayChangeState(i) || r.mayHaveMissingSteps() || slices.Contains(u.causes, u.order[step].seq) {
@@ -128,11 +134,12 @@ func (u *undoableReplay) Harmless(step, other int) bool {
 	return !own.Write() || !r.mayChangeState(k) && !own.ConflictsWith(r.accessesOf(k))
 }
 
-// recentIndex turns an index into order into the index of the same request in recent.
+// recentIndex converts the index of a request among the replayed ones into its index among the instance's recent steps, a longer list that
+// ends with the same requests.
 func (u *undoableReplay) recentIndex(i int) int { return u.recent.Len() - len(u.order) + i }
 
-// touchedSeqs returns the steps that taking the frame's request may change: its own step, its implied step, and the latest step before
-// them. 0 stands for none.
+// touchedSeqs returns the sequence numbers of the steps that judging the frame's request may change: the request's step, its implied step,
+// and the latest step before them. 0 stands for none.
 func (f *undoFrame) touchedSeqs() [3]uint64 {
 	if f.request == nil {
 		return [3]uint64{2: f.latestSeq}
@@ -140,8 +147,8 @@ func (f *undoFrame) touchedSeqs() [3]uint64 {
 	return [3]uint64{f.request.seq, f.request.impliedSeq, f.latestSeq}
 }
 
-// takesRolloutTransitionTooSoon reports whether this order gives the step seq, which is from before a rollout, a transition that only the
-// rollout allows. Such an order explains nothing.
+// takesRolloutTransitionTooSoon reports whether the order that is being tried gives the step seq, which is from before a rollout, a
+// transition that only the rollout allows. The step cannot have taken that transition, so such an order excuses no fault.
 func (u *undoableReplay) takesRolloutTransitionTooSoon(seq uint64) bool {
 	hadRollout := u.version.Rollout != nil || u.version.Definition.GetRollout() != nil
 	if seq > u.in.Migrated || !hadRollout {
@@ -156,8 +163,9 @@ func (u *undoableReplay) takesRolloutTransitionTooSoon(seq uint64) bool {
 	return !then.Retired && !then.allowsByName(*st.T) && !then.versionForStep(u.in, st).allowsByName(*st.T)
 }
 
-// stepFaults returns the faults of the request that was just taken, whose frame is f, and brings historyHash up to date. It leaves out
-// missed deadlines: a later step may withdraw them, so they count only at the end.
+// stepFaults returns the faults of the request that the replay has just judged; f has the replay's values from before that. It leaves out
+// missed deadlines: a later step may withdraw them, so they count only at the end. It adds these, and the state after a step that others
+// name as their cause, to the hash that tells orders apart (historyHash).
 func (u *undoableReplay) stepFaults(f *undoFrame) (faults []faultKey) {
 	h := &u.in.History
 	if u.version.forbidsRequest(h, *f.request) {
@@ -182,14 +190,15 @@ func (u *undoableReplay) stepFaults(f *undoFrame) (faults []faultKey) {
 	return faults
 }
 
-// takeEnd ends a complete order. It lets the deadlines pass that the timers have reported, and returns all missed deadlines as the outcome.
+// takeEnd ends an order in which all requests are judged. It lets those deadlines pass that the shard's timers have reported, and returns
+// all missed deadlines of the order as its outcome for package reorder.
 func (u *undoableReplay) takeEnd() reorder.Outcome {
 	u.search.expireAsBefore(u.replayResult)
 	return u.outcomeOf(slices.DeleteFunc(u.search.faultsOf(u.replayResult), func(f faultKey) bool { return !f.isDeadline() }))
 }
 
-// outcomeOf turns faults into an outcome for package reorder, by pairing each with its own element of timeOrderFaults. A fault without a
-// partner is new in this order, and makes the outcome worse.
+// outcomeOf tells package reorder how faults of the order that is being tried compare with those of the order by version and time. It pairs
+// each with a different fault of that order. A fault without a partner is new, and flags the outcome as worse.
 func (u *undoableReplay) outcomeOf(faults []faultKey) reorder.Outcome {
 	outcome := reorder.Outcome{Work: 1 + rules.Weight(u.in.Rules)}
 	for _, f := range faults {
@@ -206,8 +215,9 @@ func (u *undoableReplay) outcomeOf(faults []faultKey) reorder.Outcome {
 	return outcome
 }
 
-// unusedMatch returns the index of a fault in timeOrderFaults that can stand for f, as the same deadline can if another step has opened it,
-// or -1. It skips the indexes in matched, and the faults that are themselves in all, the faults of the present outcome.
+// unusedMatch finds a partner for f, a fault of the order that is being tried, among the faults of the order by version and time: the same
+// missed deadline, although another step may have opened it. It returns the partner's index, or -1. It skips partners that are taken: those
+// whose indexes are in matched, and those that are in the parameter all, which has f and the faults found with it.
 func (u *undoableReplay) unusedMatch(f faultKey, all []faultKey, matched []int) int {
 	for i, other := range u.timeOrderFaults {
 		isSpare := !slices.Contains(matched, i) && !slices.Contains(all, other)
@@ -218,8 +228,9 @@ func (u *undoableReplay) unusedMatch(f faultKey, all []faultKey, matched []int) 
 	return -1
 }
 
-// deadlinesOverlap reports whether own, a missed deadline of this order, has run at the same time as other, one of another order. Only then
-// are they the same fault: an order may not trade a deadline that was missed yesterday for one that is missed today.
+// deadlinesOverlap reports whether two missed deadlines may have run at the same time. own is from the order that is being tried, and other
+// from another order. Only then are they the same fault: an order may not trade a deadline that was missed yesterday for one that is missed
+// today.
 func (u *undoableReplay) deadlinesOverlap(own, other faultKey) bool {
 	h := &u.in.History
 	if !h.Has(own.seq) || !h.Has(other.seq) {
@@ -229,7 +240,7 @@ func (u *undoableReplay) deadlinesOverlap(own, other faultKey) bool {
 	return max(a.Time-b.Time, b.Time-a.Time) <= u.allowedTime(own)+u.version.TimeSettings.Tolerance+a.Uncertainty+b.Uncertainty
 }
 
-// allowedTime returns an upper bound of the time that a missed deadline or timeout has allowed, in nanoseconds.
+// allowedTime returns for how many nanoseconds, at most, a missed deadline or timeout has run before it was due.
 func (u *undoableReplay) allowedTime(missed faultKey) (limit int64) {
 	if missed == timeoutFault(missed.seq) {
 		return u.version.TimeSettings.Timeout
@@ -237,7 +248,7 @@ func (u *undoableReplay) allowedTime(missed faultKey) (limit int64) {
 	if i := slices.IndexFunc(u.findings, func(f replayFinding) bool { return f.faultKey == missed }); i >= 0 {
 		return int64(u.findings[i].Within.AsDuration())
 	}
-	for _, d := range u.in.Rules.GetDeadlines() { // the timers have yet to report it
+	for _, d := range u.in.Rules.GetDeadlines() { // a deadline that the shard's timers have not reported has no finding yet, and still runs
 		if d.Seq == missed.seq {
 			limit = max(limit, d.Within)
 		}
@@ -245,8 +256,8 @@ func (u *undoableReplay) allowedTime(missed faultKey) (limit int64) {
 	return limit
 }
 
-// fingerprint returns a hash of all in the replay that can affect further steps. Package reorder treats two orders of the same steps as one
-// if their fingerprints are equal.
+// fingerprint returns a hash of everything in the replay that can affect further steps. Package reorder treats two orders of the same steps
+// as one if their fingerprints are equal.
 func (u *undoableReplay) fingerprint() uint64 {
 	in := u.in
 	hash := xxhash.Sum64String(in.State)

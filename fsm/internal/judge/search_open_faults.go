@@ -8,36 +8,40 @@ import (
 	"github.com/spexio/spex/internal/verdict/rules"
 )
 
-// A openFaultFinder tells, without a replay, which faults among the recent steps of an instance are open: another order might avoid them, so
-// they need a search. Most faults need none. An earlier search has dealt with them, or they are plainly faults in any order. The screen
-// names steps by their indexes in recentSteps.
+// An openFaultFinder tells, without a replay, which faults among the recent steps of an instance are open: another order might avoid them,
+// so they need a search. Most faults need none. An earlier search has dealt with them, or they are plainly faults in any order. Its methods
+// name a step by its index among the recent steps, which are sorted by rank.
 //
 // It may call a fault open that no order avoids, which only costs a search. Say that a wallet has 100, and then a withdrawal that races
 // with a later deposit of 10. A withdrawal of 500 overdraws it in any order. The overdraft by a withdrawal of 105 is open.
 type openFaultFinder struct {
 	recentSteps
 	revisionTrigger
-	// stored is the instance as it is stored. recentSteps.in is the same instance, or the result of a replay.
+	// stored is the instance as it is stored, which shows what earlier searches have settled. The recent steps that the finder examines
+	// come from this instance too, or from a replayed copy.
 	stored *Instance
-	// lastArrived is the index of the step that arrived last, or -1. firstAffected is the index of the first step before which the trigger
-	// may have put other steps. It is Len() if the trigger is the passing of time.
+	// lastArrived and firstAffected are indexes among the instance's recent steps. lastArrived is the step that arrived last, or -1.
+	// firstAffected is the first step before which the change that has led to the revision may have put other steps. It is the number of
+	// recent steps if only time has passed.
 	lastArrived, firstAffected int
 	budget                     searchBudget
-	// replayFaults has the faults that a replay has just found.
+	// replayFaults has the faults that a replay of the instance has just found. The finder examines them along with the stored faults.
 	replayFaults []faultKey
-	// anyOrder caches the result of anyOrderChecker. It is nil until it is needed.
+	// anyOrder tells whether a recent step breaks a rule in every order of the steps. It is nil until it is first needed.
 	anyOrder *rules.AnyOrderChecker
 }
 
 const (
-	// maxProofReach is how many steps after a fault the proof of that fault may depend on, in an instance with many races.
+	// maxProofReach applies to an instance with many races. The proof that no order avoids a fault may depend on at most this many steps
+	// after the fault, since only new evidence within that distance has the fault searched again.
 	maxProofReach = 32
-	// minScreenedSteps is how many steps before a change the screen of a search covers at least.
+	// minScreenedSteps is how many steps before a change of a history a search examines at least, for faults that another order might
+	// avoid.
 	minScreenedSteps = MaxReplayed * 3 / 4
 )
 
-// newOpenFaultFinder returns a screen for the recent steps of in after the change c. It covers at least the steps from the rank from on. stored
-// is the instance before the change, and may be in itself.
+// newOpenFaultFinder returns a finder for the open faults among the recent steps of the instance in, after the change c. It covers at least
+// the steps whose rank is the parameter from or higher. stored is the instance before the change; the two instances may be the same.
 func newOpenFaultFinder(j *Judge, version *SpecVersionState, in, stored *Instance, c revisionTrigger, from uint64) *openFaultFinder {
 	screen := &openFaultFinder{recentSteps: newRecentSteps(j, version, in, from), revisionTrigger: c, stored: stored, budget: stored.searchBudget(c, j.Entry.Now)}
 	screen.lastArrived, screen.firstAffected = screen.index(in.Seq), screen.firstFrom(c.rank)
@@ -45,7 +49,8 @@ func newOpenFaultFinder(j *Judge, version *SpecVersionState, in, stored *Instanc
 	switch {
 	case !c.byStep():
 		screen.firstAffected = screen.Len()
-	case (c.byEvidence || lastRaces) && !screen.isBusy(): // the change may remove all that spoke against another order of much earlier steps
+	// With few races, all recent steps count as affected: the change may remove all that spoke against another order of much earlier steps.
+	case (c.byEvidence || lastRaces) && !screen.isBusy():
 		screen.firstAffected = 0
 	case screen.lastArrived >= 0:
 		screen.firstAffected = min(screen.firstAffected, screen.firstRacingWith(screen.lastArrived))
@@ -53,8 +58,8 @@ func newOpenFaultFinder(j *Judge, version *SpecVersionState, in, stored *Instanc
 	return screen
 }
 
-// openFaults returns the faults that need a search, among the faults of a replay, which may be nil, and those that the recent steps have
-// stored.
+// openFaults returns the faults that another order might avoid, and that therefore need a search. It examines the faults that are stored
+// with the recent steps, and those in replayed, which a replay has just found. replayed may be nil.
 func (s *openFaultFinder) openFaults(replayed []faultKey) (open []faultKey) {
 	s.replayFaults = replayed
 	all := slices.Clone(replayed)
@@ -73,7 +78,8 @@ func (s *openFaultFinder) openFaults(replayed []faultKey) (open []faultKey) {
 	return open
 }
 
-// appendFaults adds the stored faults of the step i to list, including the undecided ones, unless list has them already.
+// appendFaults adds the faults that are stored with the recent step at index i to list, unless list has them already. It includes those
+// about which an earlier search gave up.
 func (s *openFaultFinder) appendFaults(list []faultKey, i int) []faultKey {
 	st := &s.steps[i]
 	if !st.mayBeAtFault() && st.impliedSeq == 0 {
@@ -98,8 +104,9 @@ func (s *openFaultFinder) appendFaults(list []faultKey, i int) []faultKey {
 	return list
 }
 
-// needsNoNewSearch reports whether an earlier search has dealt with the fault f of the step i, and the trigger cannot matter to it. An
-// undecided fault gets no new search from a timer, nor while the instance cannot afford a long one.
+// needsNoNewSearch reports whether an earlier search for a better order has dealt with the fault f of the recent step at index i, and the
+// present change of the instance cannot matter to it. A fault about which that search gave up gets no new search when a deadline passes,
+// nor while the instance's budget allows only short searches.
 func (s *openFaultFinder) needsNoNewSearch(f faultKey, i int) bool {
 	if s.stored.hasUndecided(f) && !slices.Contains(s.replayFaults, f) {
 		return s.byTimer || s.budget.long == 0 && (s.budget.longIfStable == 0 || s.mayBeAffected(i))
@@ -107,7 +114,7 @@ func (s *openFaultFinder) needsNoNewSearch(f faultKey, i int) bool {
 	return s.isStoredFault(f) && !s.mayBeAffected(i) && !(f.isDeadline() && s.mayHaveRevealedMiss(f, i))
 }
 
-// isStoredFault reports whether the fault f is held against the stored instance already, and not withdrawn.
+// isStoredFault reports whether the fault f is already held against the instance as it is stored, and is not withdrawn.
 func (s *openFaultFinder) isStoredFault(f faultKey) bool {
 	h := &s.stored.History
 	if !h.Has(f.seq) {
@@ -122,8 +129,8 @@ func (s *openFaultFinder) isStoredFault(f faultKey) bool {
 	return f.kind == rules.Timeout && h.At(f.seq).MissedTransitionTimeout()
 }
 
-// mayBeAffected reports whether the trigger may matter to a fault of the step i: the step is one of those from firstAffected on, or may be
-// swapped with one, or the proof of its fault may have depended on one.
+// mayBeAffected reports whether the change that has led to the revision may matter to a fault of the recent step at index i. That is so if
+// the change may have moved that step, or a step that races with it, or one on which the proof of its fault may have depended.
 func (s *openFaultFinder) mayBeAffected(i int) bool {
 	if s.byEvidence && s.firstAffected <= i+maxProofReach {
 		return true
@@ -136,8 +143,9 @@ func (s *openFaultFinder) mayBeAffected(i int) bool {
 	return false
 }
 
-// nextStepMayExtendProof reports whether a step that arrives next could upset a proof about the step i, without having it searched again.
-// That is so if the proof has gone up to the step reached, which does not race with the step i but is near in time to the latest step.
+// nextStepMayExtendProof reports whether the next step to arrive could upset the proof that no order avoids a fault, and yet not have that
+// fault searched again. i and reached are indexes of recent steps: the step at fault, and the last step that the proof has judged. The
+// danger exists if the latter does not race with the former, but is near in time to the instance's latest step.
 func (s *openFaultFinder) nextStepMayExtendProof(i, reached int) bool {
 	last := s.Len() - 1
 	reached = min(reached, last)
@@ -145,8 +153,9 @@ func (s *openFaultFinder) nextStepMayExtendProof(i, reached int) bool {
 	return isBeyond && !s.byPause && s.steps[reached].hasNearTime(s.steps[last].Step, s.tolerance)
 }
 
-// mayHaveRevealedMiss reports whether the trigger may be what has shown that the deadline f, opened by the step i, is missed. No earlier
-// search can have dealt with the fault then.
+// mayHaveRevealedMiss reports whether it may be the present change of the instance, such as a new step, that has shown that the deadline f
+// is missed. No earlier search for a better order can have dealt with that fault then. i is the index of the recent step that opened the
+// deadline.
 func (s *openFaultFinder) mayHaveRevealedMiss(f faultKey, i int) bool {
 	if s.byPause {
 		return false
@@ -161,8 +170,9 @@ func (s *openFaultFinder) mayHaveRevealedMiss(f faultKey, i int) bool {
 	return found.Deadline.AsTime().UnixNano() >= s.steps[s.lastArrived-1].when.NotAfter
 }
 
-// isFaultInAnyOrder reports whether the step i plainly has the fault f in each order that the evidence allows: no steps race, the action is
-// unknown, the amounts break the rule in any case, or all steps that matter have a proved order. A false result proves nothing.
+// isFaultInAnyOrder reports whether the recent step at index i plainly has the fault f in each order that the evidence allows: no steps
+// race, the specification lacks the action, the amounts break the rule in any case, or all steps that matter have a proved order. A false
+// result proves nothing.
 func (s *openFaultFinder) isFaultInAnyOrder(f faultKey, i int) bool {
 	if s.races == 0 || s.mayHaveMissingSteps() {
 		return s.races == 0
@@ -171,12 +181,14 @@ func (s *openFaultFinder) isFaultInAnyOrder(f faultKey, i int) bool {
 	if f.kind == ledger.Step && !st.isDerived() && !table.HasAction(st.T.Action) && s.version.Accepted.Len() == 0 {
 		return true
 	}
-	if s.level >= feature.EarlierRivals && !s.isStoredFault(f) && s.mayRaceWithOlderStep(i) { // the proofs below see only the recent steps
+	// The checks below see only the recent steps, so they prove nothing about a new fault whose step may race with an older one.
+	if s.level >= feature.EarlierRivals && !s.isStoredFault(f) && s.mayRaceWithOlderStep(i) {
 		return false
 	}
 	readsState := f.rule == "" || s.version.RuleSet.ReadsAnyState(f.rule) || s.hasDerived
 	byValues := f.kind == rules.Broken && f.seq > s.in.Migrated && (!readsState || s.statesAreProved())
-	lacksTotals := len(s.in.Missing) > 0 && s.version.RuleSet.HasTotals(f.rule) // in another order, a missing step may explain the fault
+	// In another order, a missing step may explain a fault in a total.
+	lacksTotals := len(s.in.Missing) > 0 && s.version.RuleSet.HasTotals(f.rule)
 	if byValues && !lacksTotals && s.anyOrderChecker().BreaksInAnyOrder(f.rule, i) {
 		return true
 	}
@@ -195,8 +207,8 @@ func (s *openFaultFinder) anyOrderChecker() *rules.AnyOrderChecker {
 	return s.anyOrder
 }
 
-// conflictTest returns a function that reports whether the steps i and k conflict over the state of the rule of the fault f: one of them
-// may change what the other reads or changes.
+// conflictTest returns a function that reports whether the recent steps at the indexes i and k conflict: one of them may change what the
+// other reads or changes, in the state of the rule to which the fault f belongs. Their order may then matter to that fault.
 func (s *openFaultFinder) conflictTest(f faultKey, i int) func(k int) bool {
 	own := s.accessesOf(i).With(s.version.RuleSet.Index(f.rule))
 	return func(k int) bool { return len(own) > 0 && own.ConflictsWith(s.accessesOf(k)) }

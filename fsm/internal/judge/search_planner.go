@@ -7,28 +7,31 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// A orderSearchPlanner decides, for one revision, from which saved states to search for a better order, and with what budget. It makes up to
-// three attempts, each from further back: attemptNear, attemptBeforeRaces and attemptFar. A near state is enough to find most orders. But
-// only an attempt from the oldest state proves that there is none.
+// An orderSearchPlanner decides, for one revision, from which saved states to search for a better order of the steps, and with what budget.
+// It makes up to three attempts, each from further back: from the nearest saved state, from before the steps that race with a fault, and
+// from the oldest state. A near state is enough to find most orders. But only an attempt from the oldest state proves that there is none.
 //
 // Take a wallet with states saved at the ranks 160, 192 and 224, and an overdraft at rank 228 that another order might avoid. The first
-// attempt begins at 224, and is enough if a close deposit at rank 229 may have come first. Otherwise a long attempt begins at 160, if the
-// wallet has the credit. If that rules out all other orders, the fault is a deviation. If it gives up, the fault is undecided.
+// attempt begins at 224, and is enough if a close deposit at rank 229 may have come first. Otherwise an attempt with a large budget begins
+// at 160, unless the wallet has lately spent too much on searches. If that rules out all other orders, the fault is a deviation. If it
+// gives up, the fault is undecided.
 type orderSearchPlanner struct {
 	judge   *Judge
 	rec     *InstanceRecord
 	version *SpecVersionState
 	draft   *Instance
 	revisionTrigger
-	// bases has the saved states from which an attempt may begin, the oldest first.
+	// bases has the saved states from which a search for a better order may begin, the oldest first.
 	bases  []*statev1.SavedState
 	budget searchBudget
-	// paidWork is the work so far that is not free, and that the instance pays from its credit.
+	// paidWork is how many steps the planner's searches have judged beyond the few that are free. The revision takes it from the work that
+	// the instance may still spend on searches (SearchCredit).
 	paidWork int
 }
 
-// attemptNear makes the first attempt, from the nearest usable saved state before the rank from. If that is also the oldest state, as in a
-// short history, the attempt gets the long budget at once. It returns nil if no state is usable.
+// attemptNear makes the first search for a better order, from the nearest usable saved state before the given rank. It usually gets a small
+// budget. If that state is also the oldest, as in a short history, it gets the large budget at once. It returns nil if the steps cannot be
+// judged again from any saved state.
 func (p *orderSearchPlanner) attemptNear(from uint64) *orderSearchAttempt {
 	for len(p.bases) > 0 {
 		near, budget := p.draft.nearestSavedState(p.bases, from), 0
@@ -43,9 +46,11 @@ func (p *orderSearchPlanner) attemptNear(from uint64) *orderSearchAttempt {
 	return nil
 }
 
-// attemptBeforeRaces follows the attempt a by a short one that begins before all steps which race with the steps of its open faults, and
-// returns the better attempt. That spares an instance with many races most long searches. And if the instance can afford no long search, it
-// is the only way to withdraw an unproved finding from before the saved state of a. In other cases it returns a.
+// attemptBeforeRaces may follow the first search for a better order, a, by a second one with a small budget. That begins further back,
+// before all steps that race with the step of an open fault. It returns the better of the two, or a if it makes no second search.
+//
+// It searches in two cases. An instance with many races is thus spared most searches with the large budget. And if an instance cannot
+// afford such a search, this is the only way to withdraw an unproved finding from before the saved state at which a began.
 func (p *orderSearchPlanner) attemptBeforeRaces(a *orderSearchAttempt) *orderSearchAttempt {
 	base := lastSavedBefore(p.bases, a.firstRacingRank)
 	worthIt := a.busy && p.budget.long > 0 || a.hasFindingBeforeBase() && a.longBudget(p.budget) == 0
@@ -57,8 +62,8 @@ func (p *orderSearchPlanner) attemptBeforeRaces(a *orderSearchAttempt) *orderSea
 	return a.betterOf(further)
 }
 
-// attemptFar follows the attempt a by a long one from the oldest usable saved state, if a fault is still open and the instance can afford
-// it. It returns the better attempt.
+// attemptFar follows a, the best search for another order so far, by one with a large budget from the oldest usable saved state. It does so
+// if a fault is still open and the instance can afford the work. It returns the better of the two.
 func (p *orderSearchPlanner) attemptFar(a *orderSearchAttempt) *orderSearchAttempt {
 	budget := a.longBudget(p.budget)
 	done := a.conclusive && (a.isLong || subset(a.open, a.proved))
@@ -71,19 +76,20 @@ func (p *orderSearchPlanner) attemptFar(a *orderSearchAttempt) *orderSearchAttem
 		far = p.attempt(p.bases[0], budget)
 	}
 	p.paidWork += far.replayWork()
-	if !far.isUsable() { // no replay can begin further back
+	if !far.isUsable() { // no replay can begin further back, so the proofs of the attempt a are final
 		a.conclusive = true
 	}
 	return a.betterOf(far)
 }
 
-// dropBasesThrough forgets a saved state after which the steps cannot be judged again, as before some migrations, and all older states.
+// dropBasesThrough removes base and all older saved states from those at which a search may begin. It is called when the steps after base
+// cannot be judged again, as before some migrations.
 func (p *orderSearchPlanner) dropBasesThrough(base *statev1.SavedState) {
 	p.bases = p.bases[slices.Index(p.bases, base)+1:]
 }
 
-// attempt searches from the saved state base. budget is the work for a long search, or 0 for a short one. It returns nil if the steps after
-// the state cannot be judged again.
+// attempt makes one search for a better order, from the saved state base. budget is how many steps a long search may judge. If it is 0, the
+// search is a short one, with a small budget for each replayed step. It returns nil if the steps after base cannot be judged again.
 func (p *orderSearchPlanner) attempt(base *statev1.SavedState, budget int) *orderSearchAttempt {
 	o := newOrderSearch(p.judge, p.rec, p.version, p.draft, base)
 	if o == nil {
@@ -113,31 +119,34 @@ func (p *orderSearchPlanner) attempt(base *statev1.SavedState, budget int) *orde
 	return a
 }
 
-// A orderSearchAttempt is the result of a search from one saved state: the best order that it has found, and what it knows of the faults that
-// are left. The open faults are those that another order might avoid (see openFaultFinder). Each of them ends up avoided, proved or undecided.
+// An orderSearchAttempt is the result of a search for a better order from one saved state: the best order that it has found, and what it
+// knows of the faults that are left. Each open fault, one that another order might avoid, ends up avoided, proved or undecided.
 //
 // Say that the order by time has a forbidden pack and an overdraft, both open. If a swap avoids the first, and all orders have the second,
-// then timeOrder has both faults, and open and proved have only the overdraft. The forbidden pack becomes a possible deviation.
+// then timeOrder has both faults, and the lists open and proved have only the overdraft. The forbidden pack becomes a possible deviation.
 type orderSearchAttempt struct {
-	// The embedded orderSearch has the best order, and timeOrder the order by version and time. They are the same pointer until a better
-	// order is found.
+	// The embedded orderSearch has the best order that the attempt has found, and timeOrder is the same search as it was with the order by
+	// version and time. They are the same pointer until a better order is found.
 	*orderSearch
 	timeOrder *orderSearch
-	// busy is set if the recent steps have more than maxCalmRaces races.
+	// busy is set if the instance's recent steps have so many races (more than maxCalmRaces) that no search can try all their orders.
 	busy bool
-	// conclusive is set if no attempt can begin further back, so that the proofs of this one count. isLong is set if it had the budget of a
-	// long search.
+	// conclusive is set if no search can begin at an older saved state. Only then is a fault proved if this attempt finds no order that
+	// avoids it. isLong is set if the attempt had the large budget of a long search.
 	conclusive, isLong bool
-	// open has the open faults that the best order still has, and proved the faults for which the attempt has ruled out all other orders.
+	// open has the faults that needed a search, and that the attempt's best order still has. proved has the faults for which the attempt
+	// has shown that no order after its saved state avoids them.
 	open, proved []faultKey
-	// firstRacingRank is the lowest rank of a step that has an open fault, or may be swapped with such a step.
+	// firstRacingRank is the lowest rank of a step that has an open fault, or races with such a step. A second attempt begins before it.
 	firstRacingRank uint64
-	// hasStableFault is set if further steps will hardly change one of the open faults, since its step races with no newly changed one.
+	// hasStableFault is set if further steps will hardly change one of the open faults, since its step races with no step that has just
+	// arrived or moved. Such a fault gets a long search even when the instance has little budget left.
 	hasStableFault bool
 }
 
-// searchOrders has package reorder look for an order that avoids open faults, within a budget, and returns the work that this took. It
-// makes such an order the best one, removes the avoided faults from open, and adds the proved ones to proved.
+// searchOrders has package reorder look for an order that avoids open faults, and makes that order the attempt's best one. The avoided
+// faults stop being open, and those that no order avoids are recorded as proved. screen has the instance's recent steps. budget limits the
+// work, and the result is the work that was done, both in judged steps.
 func (a *orderSearchAttempt) searchOrders(screen *openFaultFinder, budget int) (work int) {
 	timeOrder, arranged := a.timeOrder, a.arrangement(a.best)
 	faults := slices.DeleteFunc(slices.Clone(timeOrder.faults), func(f faultKey) bool { return !f.isDeadline() && f.seq == 1 })
@@ -165,12 +174,12 @@ func (a *orderSearchAttempt) searchOrders(screen *openFaultFinder, budget int) (
 	return res.Work
 }
 
-// proofHolds reports whether the proof that no order avoids the fault f can be relied on. reached is the index in screen of the last step
-// that the proof has judged.
+// proofHolds reports whether the attempt's proof that no order avoids the fault f can be relied on. screen has the instance's recent steps,
+// and reached is the index there of the last step that the proof has judged.
 //
-// Only a busy instance, which has many races, needs this check. Its order before the saved state was chosen among many. So that state must
-// be far from the fault, and must not follow an undecided fault. The proof must also end near the fault, since only a change there has it
-// searched again.
+// Only an instance with many races needs this check. Its order before the attempt's saved state was chosen among many. So that state must
+// be far from the fault, and must not follow an undecided fault. The proof must also end near the fault, since only a change near the fault
+// has it searched again.
 func (a *orderSearchAttempt) proofHolds(screen *openFaultFinder, f faultKey, reached int) bool {
 	i := screen.index(f.seq)
 	if !a.busy || i < 0 {
@@ -181,9 +190,9 @@ func (a *orderSearchAttempt) proofHolds(screen *openFaultFinder, f faultKey, rea
 	return endsNear && !nearBase && !a.draft.hasUndecidedBefore(a.base)
 }
 
-// betterOf chooses between a and further, an attempt from an older saved state, which may be nil. It returns further, unless that has
-// failed, or has given up with more open faults than a. Even then it returns further if a leaves a finding from before its own saved state
-// open.
+// betterOf chooses between two searches for a better order: a, and the parameter further, which began at an older saved state and may be
+// nil. It prefers further, with two exceptions. It returns a if further could not judge all steps. It also returns a if further has given
+// up with more open faults, unless a leaves a finding open that lies before its own saved state, and that it therefore cannot withdraw.
 func (a *orderSearchAttempt) betterOf(further *orderSearchAttempt) *orderSearchAttempt {
 	if !further.isUsable() {
 		return a
@@ -195,12 +204,14 @@ func (a *orderSearchAttempt) betterOf(further *orderSearchAttempt) *orderSearchA
 	return further
 }
 
-// conclude turns the attempt into a revision with the best order, and takes work from the credit of the revised instance. The faults that
-// the order avoids become possible deviations. A fault that is still open becomes undecided, unless a conclusive attempt has proved it.
-// conclude returns nil if the order forbids a step that an earlier version has allowed.
+// conclude turns the attempt into a revision with its best order. The faults that this order avoids become possible deviations. A fault
+// that is still open becomes undecided, unless the attempt has proved it from the oldest usable saved state. c is the change that has led
+// to the search, and work the number of judged steps to take from the instance's budget for further searches. conclude returns nil if the
+// order forbids a step that an earlier version of the specification has allowed.
 func (a *orderSearchAttempt) conclude(c revisionTrigger, work int) *HistoryRevision {
 	for _, f := range a.open {
-		isOlder := !a.replaysStepOf(f) && !slices.Contains(a.timeOrder.faults, f) // from before the saved state, and not found again
+		// The fault lies before the attempt's saved state, and the replay has not found it again.
+		isOlder := !a.replaysStepOf(f) && !slices.Contains(a.timeOrder.faults, f)
 		if isOlder || a.conclusive && slices.Contains(a.proved, f) {
 			continue
 		}
@@ -230,30 +241,32 @@ func (a *orderSearchAttempt) conclude(c revisionTrigger, work int) *HistoryRevis
 	return &a.HistoryRevision
 }
 
-// hadUndecided reports whether one of the replayed steps had an undecided fault before this search.
+// hadUndecided reports whether one of the steps that the attempt replays had a fault about which an earlier search gave up.
 func (a *orderSearchAttempt) hadUndecided() bool {
 	return slices.ContainsFunc(a.requests, func(e requestSeqs) bool { return len(a.draft.History.At(e.seq).Extra.GetUndecided()) > 0 })
 }
 
-// isUsable reports whether the attempt has judged all its steps. a may be nil.
+// isUsable reports whether the attempt could judge all its steps, so that its replay did not end early at a refused one. a may be nil.
 func (a *orderSearchAttempt) isUsable() bool { return a != nil && a.best.refused == nil }
 
-// replaysStepOf reports whether the step of the fault f comes after the attempt's saved state. Only then can the attempt change its
-// verdict.
+// replaysStepOf reports whether the step of the fault f comes after the saved state at which the attempt begins. Only then can the attempt
+// change its verdict.
 func (a *orderSearchAttempt) replaysStepOf(f faultKey) bool {
 	return a.draft.History.comesAfter(a.base, f.seq)
 }
 
-// hasFindingBeforeBase reports whether an open fault is held against the instance at a step before the attempt's saved state, so that only
-// an attempt from further back could withdraw it.
+// hasFindingBeforeBase reports whether an open fault is held against the instance at a step before the saved state at which the attempt
+// begins. Only a search from an older state could withdraw that finding.
 func (a *orderSearchAttempt) hasFindingBeforeBase() bool {
 	return slices.ContainsFunc(a.open, func(f faultKey) bool { return !a.replaysStepOf(f) && !a.draft.hasUndecided(f) })
 }
 
-// budgetedSteps returns the number by which a budget for each step is multiplied: the replayed requests, and a few more.
+// budgetedSteps returns for how many steps the attempt gets an allowance, where its budget or its free work is given per step: the requests
+// that it replays, and a few more.
 func (a *orderSearchAttempt) budgetedSteps() int { return len(a.requests) + minSavedApart }
 
-// replayWork returns the work of the attempt's whole replays, including that of the stored instance. a may be nil.
+// replayWork returns how many steps the attempt has judged in replays of whole orders, including the replay of the instance as it is
+// stored. a may be nil.
 func (a *orderSearchAttempt) replayWork() int {
 	if a == nil {
 		return 0
@@ -261,7 +274,8 @@ func (a *orderSearchAttempt) replayWork() int {
 	return (a.replays + 1) * len(a.requests)
 }
 
-// longBudget returns the work that budget allows for a long search for the attempt's open faults. It is 0 if no fault is open.
+// longBudget returns how many steps a further, long search for the attempt's open faults may judge, given what the instance can afford.
+// That may be more if further steps will hardly change one of the faults. It is 0 if no fault is open.
 func (a *orderSearchAttempt) longBudget(budget searchBudget) int {
 	switch {
 	case len(a.open) == 0:

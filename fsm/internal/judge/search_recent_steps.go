@@ -12,40 +12,45 @@ import (
 )
 
 // recentSteps has the latest requests of an instance that can be judged again, sorted by rank. It tells for which of them the order is
-// proved, and for which it matters. Its methods name a step by its index in steps. It uses a buffer of the judge, and so is valid only
-// until the next call of newRecentSteps.
+// proved, and for which it matters. Its methods name a step by its index in that list. All values of this type share one buffer of the
+// judge, so each is valid only until the next one is made.
 type recentSteps struct {
 	version   *SpecVersionState
 	in        *Instance
 	level     uint32
 	tolerance closeStepCriteria
 	steps     []recentStep
-	// races counts the steps that may be swapped with the step before them. If it is 0, the whole order is proved.
+	// races counts the recent steps that may have happened before the step ranked just before them. If it is 0, the whole order is proved.
 	races int
-	// hasDerived is set if another order could change the action of a step, or its need for an implied step (Step.isDerived).
+	// hasDerived is set if the action of a recent step, or its need for an implied step, depends on the state in which it finds the
+	// instance, so that another order could change what the step is.
 	hasDerived bool
-	// isTruncated is set if the list ends only because of its length, so that the steps before its first one may be movable too.
+	// isTruncated is set if the list of recent steps was cut off only for its length, and not at the instance's beginning or at a step that
+	// cannot be judged again. Older steps may then race with its first steps.
 	isTruncated bool
 }
 
-// A recentStep is the own step of one request in recentSteps, with what a search often needs of it.
+// A recentStep is the step of one of an instance's latest requests, with what a search for a better order often needs of it. An implied
+// step has no recentStep of its own.
 type recentStep struct {
 	*Step
-	// when is the evidence of when the step happened, and has its sequence number.
+	// when is the order evidence of the step, together with its sequence number.
 	when timeline.Step
-	// rank is the first rank of the request: that of its implied step, if it has one. impliedSeq is that step's sequence number, or 0.
+	// rank is the rank of the step, or of the implied step before it if it has one. impliedSeq is the implied step's sequence number, or 0.
 	rank, impliedSeq uint64
-	// replicaHash is a hash of the name of the sender's replica, and accesses has the rule states that the step reads or writes. Both are
-	// filled in when they are first needed.
+	// replicaHash is a hash of the name of the sender's replica, to tell quickly whether two steps come from different processes. accesses
+	// has the rule states that the step reads or writes. Both are filled in when they are first needed.
 	replicaHash uint64
 	accesses    rules.StateAccesses
 }
 
-// maxCalmRaces is the most races among the recent steps of an instance that does not count as busy.
+// maxCalmRaces is the most races that the recent steps of an instance may have before it counts as busy. A search for a better order of a
+// busy instance looks only at the steps near a fault.
 const maxCalmRaces = 16
 
-// newRecentSteps returns the last MaxReplayed steps of an instance, or all from the rank from on if these are more. It leaves out the
-// beginning, and all steps up to the last one that cannot be judged again.
+// newRecentSteps returns the last MaxReplayed steps of an instance, as many as a late step can usually overtake. If the parameter from is
+// an earlier rank, it returns all steps from that rank on. It leaves out the instance's beginning, and all steps up to the last one that
+// cannot be judged again.
 func newRecentSteps(j *Judge, version *SpecVersionState, in *Instance, from uint64) recentSteps {
 	r := recentSteps{version: version, in: in, level: j.Entry.Level, tolerance: j.CloseStepCriteria(version, in)}
 	h := &in.History
@@ -63,7 +68,7 @@ func newRecentSteps(j *Judge, version *SpecVersionState, in *Instance, from uint
 	var implied uint64
 	for _, st := range all {
 		switch {
-		case st.Step == nil: // a step that cannot be judged again, so that no step before it can
+		case st.Step == nil: // an empty element stands for a step that cannot be judged again, so that no step before it can
 			r.steps = r.steps[:0]
 			r.isTruncated = false
 		case st.isImpliedByNext(r.level):
@@ -88,7 +93,7 @@ func newRecentSteps(j *Judge, version *SpecVersionState, in *Instance, from uint
 // fault.
 func (r *recentSteps) isBusy() bool { return r.races > maxCalmRaces }
 
-// index returns the index of the step with the sequence number seq, or -1 if it is not among the recent steps.
+// index returns the index among the recent steps of the step with the sequence number seq, or -1 if it is not one of them.
 func (r *recentSteps) index(seq uint64) int {
 	if !r.in.History.Has(seq) {
 		return -1
@@ -100,13 +105,13 @@ func (r *recentSteps) index(seq uint64) int {
 	return i
 }
 
-// firstFrom returns the index of the first step with the given rank or a higher one, or Len() if there is none.
+// firstFrom returns the index of the first recent step with the given rank or a higher one, or the number of recent steps if there is none.
 func (r *recentSteps) firstFrom(rank uint64) int {
 	return sort.Search(len(r.steps), func(i int) bool { return r.steps[i].rank >= rank })
 }
 
-// unordered reports whether nothing proves the order of the steps i and k: no cause or version does, and their times are close or their
-// clocks may be wrong.
+// unordered reports whether nothing proves the order of the recent steps at the indexes i and k: neither a cause nor the version of a row
+// does, and their times are close or their clocks may be wrong.
 func (r *recentSteps) unordered(i, k int) bool {
 	a, b := &r.steps[i], &r.steps[k]
 	if b.when.Time < a.when.Time {
@@ -124,8 +129,8 @@ func (r *recentSteps) unordered(i, k int) bool {
 	return isClose || a.when.OrderUncertain(&b.when, overtaken, a.when.Uncertainty > 0 && r.mayShareProcess(a, b))
 }
 
-// mayShareProcess reports whether nothing shows that two steps come from different processes. It first compares cached hashes of their
-// replicas, so that it decodes each sender only once as long as these differ.
+// mayShareProcess reports whether one process, with one clock, may have sent both steps. It first compares cached hashes of the names of
+// the senders' replicas. As long as these differ, it has to decode each step's stamp only once.
 func (r *recentSteps) mayShareProcess(a, b *recentStep) bool {
 	for _, st := range [...]*recentStep{a, b} {
 		if st.replicaHash == 0 {
@@ -135,12 +140,14 @@ func (r *recentSteps) mayShareProcess(a, b *recentStep) bool {
 	return a.replicaHash == b.replicaHash && a.mayShareProcess(b.Step, r.tolerance)
 }
 
-// maySwap reports whether the steps i and k may have happened in either order: nothing proves their order, or they are of one transaction.
+// maySwap reports whether the recent steps at the indexes i and k may have happened in either order: nothing proves their order, or they
+// belong to one database transaction.
 func (r *recentSteps) maySwap(i, k int) bool {
 	return r.steps[i].sameTransaction(r.steps[k].Step) || r.unordered(i, k)
 }
 
-// firstRacingWith returns the index of the first earlier step that may be swapped with the step i, or i if there is none.
+// firstRacingWith returns the index of the first recent step that is ranked before the one at index i, but may have happened after it. It
+// returns i if there is none.
 func (r *recentSteps) firstRacingWith(i int) int {
 	for k := 0; k < i && r.races > 0; k++ {
 		if r.maySwap(k, i) {
@@ -150,13 +157,13 @@ func (r *recentSteps) firstRacingWith(i int) int {
 	return i
 }
 
-// mayRaceWithOlderStep reports whether the step i, or the first step that it races with, may race with a step that is too old to be in the
-// list.
+// mayRaceWithOlderStep reports whether the recent step at index i, or the first step that it races with, may race with a step that is too
+// old to be among the recent steps.
 func (r *recentSteps) mayRaceWithOlderStep(i int) bool {
 	return r.isTruncated && r.steps[r.firstRacingWith(i)].hasNearTime(r.steps[0].Step, r.tolerance)
 }
 
-// orderIsProved reports whether the steps for which counts returns true have a proved order among themselves.
+// orderIsProved reports whether some of the recent steps have a proved order among themselves: those for whose index counts returns true.
 func (r *recentSteps) orderIsProved(counts func(i int) bool) bool {
 	next := -1
 	for i := len(r.steps) - 1; i >= 0 && r.races > 0; i-- {
@@ -171,7 +178,7 @@ func (r *recentSteps) orderIsProved(counts func(i int) bool) bool {
 	return true
 }
 
-// mayChangeState reports whether the step i may change the state of the instance, at its present rank or at another one.
+// mayChangeState reports whether the recent step at index i may change the state of the instance, at its present rank or at another one.
 func (r *recentSteps) mayChangeState(i int) bool {
 	st, table := r.steps[i].Step, r.version.versionForStep(r.in, r.steps[i].Step).Table()
 	if st.isDerived() || st.T.From != st.T.To || st.HasFlag(NamedState) || table.Moves(st.T.Action) {
@@ -180,7 +187,7 @@ func (r *recentSteps) mayChangeState(i int) bool {
 	return len(r.version.Definition.GetParts()) > 0 && !table.OnlyStays(st.T.Action)
 }
 
-// accessesOf returns the rule states that the step i reads or writes. It caches the result.
+// accessesOf returns the rule states that the recent step at index i reads or writes. It caches the result.
 func (r *recentSteps) accessesOf(i int) rules.StateAccesses {
 	st := &r.steps[i]
 	if st.accesses == nil {
@@ -203,7 +210,8 @@ func (r *recentSteps) mayHaveMissingSteps() bool {
 // Len returns the number of recent steps.
 func (r *recentSteps) Len() int { return len(r.steps) }
 
-// Load fills seen with the step i as rules see it. A step that is set aside has no action and no data.
+// Load fills seen with the recent step at index i, as rules see it. A request that has turned out to be no step at its rank gets no action
+// and no data.
 func (r *recentSteps) Load(i int, seen *rules.Step) {
 	st := &r.steps[i]
 	seen.Seq, seen.Action, seen.To, seen.Data = st.when.Seq, st.T.Action, st.T.To, st.Data
@@ -214,7 +222,8 @@ func (r *recentSteps) Load(i int, seen *rules.Step) {
 	}
 }
 
-// RelativeOrder reports whether the step i is proved to have happened before the step k, or after it, or may be in either order.
+// RelativeOrder tells whether the recent step at index i is proved to have happened before the one at index k, or after it, or whether both
+// orders are possible.
 func (r *recentSteps) RelativeOrder(i, k int) rules.RelativeOrder {
 	switch {
 	case r.maySwap(i, k):

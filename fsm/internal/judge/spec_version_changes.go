@@ -14,18 +14,20 @@ import (
 // This file has what relates a version of a specification to others: lazy migrations, ended rollouts, and the earlier versions of a
 // migrated instance.
 
-// SuccessorVersion names the target of a version's lazy migration: the version to which each of its instances moves just before its next
-// step. Most instances have finished, but any of them may take another step, since its row may change. With a successor, a migration can
-// pass over the finished instances.
+// SuccessorVersion names the target of a version's lazy migration: the version to which an instance moves only just before its next step.
+// Most instances have finished, but any of them may take another step, since its row in a database may change. With a successor, a
+// migration need not touch the finished instances.
 type SuccessorVersion struct {
-	// Record has the number of the successor, and since when it is that. It is nil if there is none, and is replaced, never changed.
+	// Record is the stored form: the number of the version to which instances move, and since when they do. It is nil if there is no lazy
+	// migration, and is replaced, never changed.
 	Record *statev1.Heir
-	// Change says how the successor's rules differ from this version's. Apply computes it when it first needs it.
+	// Change says how the rules of the successor differ from those of the version that instances leave. The goroutine that applies log
+	// entries computes it when it first needs it.
 	Change *rules.Change
 }
 
-// HasSuccessor reports whether other is the successor of this version, and can rely on the steps that this version has seen. It cannot if
-// this is a rollout version, whose steps have come from other code too.
+// HasSuccessor reports whether other is the version to which a lazy migration moves this version's instances, and may trust that their
+// histories show what they have done. It may not if this is a rollout version, whose steps have come from two releases of a service.
 func (sv *SpecVersionState) HasSuccessor(other *SpecVersionState) bool {
 	return sv.Successor.Record.GetVersion() == other.Key.Version && sv.Definition.GetRollout() == nil
 }
@@ -38,15 +40,17 @@ func (sv *SpecVersionState) HasSuccessor(other *SpecVersionState) bool {
 //
 // Only the instance's own version counts and reports. So a replay may cross the end of the rollout, and the rollout version may be retired.
 type endedRollout struct {
-	// record has the definition of the rollout version, and when the rollout began and ended.
+	// record is the stored form of the rollout: the definition of the rollout version, and when the rollout began and ended.
 	record *statev1.EndedRollout
-	// rolloutVersion serves to look steps up. It has no model, and its rules do not fit the rule state of any instance.
+	// rolloutVersion is a copy of the version that was in force during the rollout, in which steps from that time are looked up. It has no
+	// model, and its rules must not be applied: they do not fit the rule state of any instance.
 	rolloutVersion *SpecVersionState
-	// waiver holds a step from during the rollout only to what the rules of both versions demand.
+	// waiver checks the rules for a step that happened during the rollout. It demands only what both the rollout version and the version
+	// after it demand.
 	waiver *rules.RolloutWaiver
 }
 
-// Stored returns the rollout as a snapshot stores it. e may be nil, and then the result is nil.
+// Stored returns the rollout as a snapshot of the shard stores it. e may be nil, and then the result is nil.
 func (e *endedRollout) Stored() *statev1.EndedRollout {
 	if e == nil {
 		return nil
@@ -65,9 +69,9 @@ func (sv *SpecVersionState) SetRollout(r *statev1.EndedRollout) {
 	sv.Rollout = &endedRollout{record: r, rolloutVersion: rolloutVersion, waiver: rules.Waive(sv.RuleSet, rolloutVersion.RuleSet)}
 }
 
-// overlaps reports whether the rollout applied to an instance at some time between from and until. For a migrated instance, the time before
-// the rollout counts too. Any other instance may come from a log of earlier days, which its own version is meant to judge. No rollout
-// applies on an event clock. e may be nil.
+// overlaps reports whether the ended rollout applied to an instance at some time in the span that the two times bound. For a migrated
+// instance, the time before the rollout counts too. For any other it does not: it may come from an event log of earlier days, which its own
+// version is meant to judge. No rollout applies on an event clock. e may be nil.
 func (e *endedRollout) overlaps(in *Instance, from, until int64) bool {
 	if e == nil || from >= e.record.Ended || in.Rules.GetEventClock() {
 		return false
@@ -75,8 +79,8 @@ func (e *endedRollout) overlaps(in *Instance, from, until int64) bool {
 	return in.Migrated > 0 || until >= e.record.Began
 }
 
-// covers reports whether the rollout applied to an instance at the time of its step st. It is false for a step with an impossible date. e
-// may be nil.
+// covers reports whether the ended rollout applied to an instance when its step st happened. It is false for a step whose event time cannot
+// be true. e may be nil.
 func (e *endedRollout) covers(in *Instance, st *Step) bool {
 	if e == nil || st.Extra.GetMisdated() {
 		return false
@@ -85,7 +89,8 @@ func (e *endedRollout) covers(in *Instance, st *Step) bool {
 	return e.overlaps(in, at, at)
 }
 
-// versionForState returns the version that knows a state: the version of the ended rollout if only that has the state, and else sv.
+// versionForState returns the version in which to look a state up. That is sv, unless only the rollout version that came before sv has the
+// state; then it is that rollout version.
 func (sv *SpecVersionState) versionForState(state string) *SpecVersionState {
 	if sv.Rollout != nil && !sv.HasState(state) && sv.Rollout.rolloutVersion.Table().HasState(state) {
 		return sv.Rollout.rolloutVersion
@@ -93,8 +98,8 @@ func (sv *SpecVersionState) versionForState(state string) *SpecVersionState {
 	return sv
 }
 
-// versionForStep returns the version whose transitions the step st may take: that of the ended rollout if the step happened during the
-// rollout, and else sv.
+// versionForStep returns the version whose transitions the step st may take. That is sv, unless the step happened during the rollout that
+// came before sv; then it is the rollout version.
 func (sv *SpecVersionState) versionForStep(in *Instance, st *Step) *SpecVersionState {
 	if sv.Rollout.covers(in, st) {
 		return sv.Rollout.rolloutVersion
@@ -102,9 +107,9 @@ func (sv *SpecVersionState) versionForStep(in *Instance, st *Step) *SpecVersionS
 	return sv
 }
 
-// versionForNextStep returns the version whose transitions st, the next step of an instance, may take. That is the version of the ended
-// rollout if st happened during the rollout, or if an allowed step has led the instance to a state that only that version has, from which
-// it may go on. Otherwise it is sv.
+// versionForNextStep returns the version whose transitions st, the next step of an instance, may take. That is the rollout version that
+// came before sv, if st happened during the rollout, or if an allowed step has led the instance to a state that only the rollout version
+// has, from which it may go on. Otherwise it is sv.
 func (sv *SpecVersionState) versionForNextStep(in *Instance, st *Step) *SpecVersionState {
 	version := sv.versionForState(in.State)
 	if version != sv && in.History.Has(in.Latest()) && !sv.forbids(in.History.At(in.Latest())) {
@@ -113,8 +118,8 @@ func (sv *SpecVersionState) versionForNextStep(in *Instance, st *Step) *SpecVers
 	return sv.versionForStep(in, st)
 }
 
-// versionForMissingSteps returns the version whose transitions some missing steps may have taken: that of the ended rollout if one of them
-// may have happened during the rollout, and else sv.
+// versionForMissingSteps returns the version whose transitions some missing steps may have taken. That is sv, unless one of them may have
+// happened during the rollout that came before sv; then it is the rollout version.
 func (sv *SpecVersionState) versionForMissingSteps(in *Instance, missing missingstep.Steps) *SpecVersionState {
 	if slices.ContainsFunc(missing, func(m *statev1.MissingStep) bool { return sv.Rollout.overlaps(in, m.From, m.Until) }) {
 		return sv.Rollout.rolloutVersion
@@ -122,20 +127,22 @@ func (sv *SpecVersionState) versionForMissingSteps(in *Instance, missing missing
 	return sv
 }
 
-// checkLatest applies the rules to st, the latest step of an instance. If the step happened during the ended rollout, or the instance began
-// then, it waives what the rollout version did not demand.
+// checkLatest applies the rules to st, the latest step of an instance. If the step happened during the rollout that came before this
+// version, or the instance began then, it waives what the rollout version did not demand.
 func (sv *SpecVersionState) checkLatest(in *Instance, st *rules.Step) rules.Result {
 	switch e, h := sv.Rollout, &in.History; {
 	case e == nil:
 	case e.covers(in, h.At(st.Seq)):
 		return e.waiver.Check(in.Rules, st)
-	case in.Migrated == 0 && h.Has(1) && e.covers(in, h.At(1)): // had the beginning come in time, it would have the rollout version
+	// The instance began during the rollout. Had its beginning arrived in time, it would have got the rollout version.
+	case in.Migrated == 0 && h.Has(1) && e.covers(in, h.At(1)):
 		return e.waiver.CheckAfter(in.Rules, st)
 	}
 	return sv.RuleSet.Check(in.Rules, st)
 }
 
-// timesOutLike reports whether another version has the same transition timeout, and applies it to a state.
+// timesOutLike reports whether another version has the same transition timeout as sv, and applies it to the given state, which it does not
+// if its rules time that state themselves.
 func (sv *SpecVersionState) timesOutLike(other *SpecVersionState, state string) bool {
 	return sv.TimeSettings.Timeout == other.TimeSettings.Timeout && !other.RuleSet.OwnsTimeout(nil, state)
 }
@@ -143,22 +150,24 @@ func (sv *SpecVersionState) timesOutLike(other *SpecVersionState, state string) 
 // VersionSpan is the part of the life of an instance that one version of its specification has judged. If an order is migrated from version
 // 1 to version 2 after its third step, it has two spans: version 1 up to the step 3, and version 2 for all later steps.
 //
-// The steps before a migration are read by the version that judged them. They do not keep it from being retired: their outcomes stay the
-// same without it, and their explanations get shorter.
+// Readers see the steps before a migration as the version that judged them explains them. These steps do not keep that version from being
+// retired: their outcomes stay the same without it, and only their explanations get shorter.
 type VersionSpan struct {
-	// Spec is the version, or a stand-in if it is retired.
+	// Spec is the version that has judged the steps of the span, or a minimal stand-in if the shard has dropped it.
 	Spec *SpecVersionState
-	// run is the instance's run in that version, and may be nil. For an earlier version it has only the violations.
+	// run is the state of the instance's run through the span's version, and may be nil. For a version that the instance has left, it has
+	// only the violations that were found, and no frontier.
 	run *RunState
 	// lastSeq is the sequence number of the last step of the span, and math.MaxUint64 for the present version.
 	lastSeq uint64
 }
 
-// VersionSpans has the spans of a migrated instance, from the oldest to that of its present version. It is nil for other instances.
+// VersionSpans says which version of its specification has judged which steps of a migrated instance, from the oldest version to the
+// present one. It is nil for other instances.
 type VersionSpans []VersionSpan
 
-// At returns the version and the run state that have judged the step seq. For an instance that was not migrated, it returns its arguments
-// version and run.
+// At returns the version that has judged the step seq of a migrated instance, and the state of the instance's run in that version. For an
+// instance that was not migrated, it returns its arguments version and run.
 func (all VersionSpans) At(seq uint64, version *SpecVersionState, run *RunState) (*SpecVersionState, *RunState) {
 	for _, e := range all {
 		if seq <= e.lastSeq {
@@ -168,7 +177,7 @@ func (all VersionSpans) At(seq uint64, version *SpecVersionState, run *RunState)
 	return version, run
 }
 
-// byNumber returns the version with the given number among the spans, or else present.
+// byNumber returns the version with the given number, if it has judged steps of the migrated instance, and else the parameter present.
 func (all VersionSpans) byNumber(number uint64, present *SpecVersionState) *SpecVersionState {
 	for _, e := range all {
 		if e.Spec.Key.Version == number {
@@ -178,8 +187,8 @@ func (all VersionSpans) byNumber(number uint64, present *SpecVersionState) *Spec
 	return present
 }
 
-// LatestViolation returns the violation of the instance's run in the newest version that has found one, with its explanation. It returns
-// nil if there is none.
+// LatestViolation returns where the run of a migrated instance has violated its specification, with the explanation. It takes the newest
+// version that has found a violation, and returns nil if none has.
 func (all VersionSpans) LatestViolation() *typesv1.RunViolation {
 	for _, e := range slices.Backward(all) {
 		if v := e.run.ViolationFoundBy(e.lastSeq); v != nil {
@@ -189,8 +198,8 @@ func (all VersionSpans) LatestViolation() *typesv1.RunViolation {
 	return nil
 }
 
-// isForeignStep reports whether the kept step seq came before a migration, and means nothing to the present version: the specification
-// lacks its transition, and the model has that at most by a person's acceptance.
+// isForeignStep reports whether the step seq of an instance's history came before a migration, and means nothing to the present version:
+// the specification lacks its transition, and the model either lacks it too, or has it only because a person accepted it.
 func (sv *SpecVersionState) isForeignStep(in *Instance, seq uint64) bool {
 	if seq > in.Migrated {
 		return false
@@ -199,8 +208,8 @@ func (sv *SpecVersionState) isForeignStep(in *Instance, seq uint64) bool {
 	return !sv.Specifies(t) && (sv.findTransition(t) == nil || sv.acceptsUnspecified(t))
 }
 
-// EndVersionSpan returns the new value of r.Earlier for an instance that is being migrated away from sv: its earlier versions, and then sv.
-// It leaves out the versions that no kept step, finding or remembered request needs.
+// EndVersionSpan returns the list of earlier versions to store in r, the record of an instance that is being migrated away from sv: the
+// versions that it had before, and then sv. It leaves out those that no step in the history, no finding and no remembered request id needs.
 func (sv *SpecVersionState) EndVersionSpan(r *InstanceRecord) (list []*statev1.EarlierVersion) {
 	in := r.Live
 	ended := &statev1.EarlierVersion{Version: sv.Key.Version, LastSeq: in.Seq, ErrorPolicy: sv.Definition.GetErrorPolicy()}

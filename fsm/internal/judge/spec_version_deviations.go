@@ -19,37 +19,41 @@ import (
 type DeviationView struct {
 	Spec       machine.SpecKey
 	Transition model.Transition
-	// Verdict, Reason, Explanation and Grade come from the gravest judgement among the steps.
+	// Verdict, Reason, Explanation and Grade come from the gravest judgement of a step with the transition. Reason is a code for why it
+	// deviated, and Explanation a sentence. Grade says how the model with the transition differs from the specification.
 	Verdict             typesv1.Verdict
 	Reason, Explanation string
 	Grade               string
 	// Count is the number of steps with the transition that are not withdrawn.
 	Count uint64
-	// First and Last are the first and the last of these steps, and FirstAt and LastAt say when they were stored.
+	// First and Last are the first and the last step that took the transition, and FirstAt and LastAt say when they were stored.
 	First, Last     machine.StepRef
 	FirstAt, LastAt time.Time
-	// FirstEvent and LastEvent are the event times of First and Last, zero if unknown.
+	// FirstEvent and LastEvent are the event times of the first and the last step that took the transition, zero if unknown.
 	FirstEvent, LastEvent time.Time
-	// Allowed is set when the specification allows the step.
+	// Allowed is set if the specification allows the transition, and only the model lacks it.
 	Allowed bool
-	// RunViolation is set if only the run of an instance proved that the specification forbids the step.
+	// RunViolation is set if the transition alone proves nothing, but the whole run of an instance has shown that the specification forbids
+	// it. It says where that was found.
 	RunViolation *typesv1.RunViolation
-	// Conformance is the worst conformance of the steps and their consequences.
+	// Conformance is the worst conformance of the steps with the transition, and of the later steps that deviated as their consequences.
 	Conformance string
-	// Consequences counts the later steps that were forbidden only because these steps had led to a wrong state. It is nil if there are
+	// Consequences counts the later steps that were forbidden only because this transition had led to a wrong state. It is nil if there are
 	// none.
 	Consequences *typesv1.Consequences
-	// LastStored is when the newest step or consequence was stored.
+	// LastStored is when the shard has last stored a step with the transition, or a step that deviated as a consequence of it.
 	LastStored time.Time
-	// Course is a histogram over time of when the shard has counted the steps.
+	// Course is a histogram over time of when the shard has counted the steps with the transition.
 	Course *ledger.Course
-	// Withdrawn and WithdrawnConsequences count what was withdrawn here, and counted on another shard.
+	// Withdrawn counts the steps with the transition that this shard has withdrawn although another shard had counted them, as before a
+	// split. WithdrawnConsequences counts such withdrawals of later steps that deviated as consequences. Readers subtract both from the sum
+	// of all shards.
 	Withdrawn, WithdrawnConsequences uint64
-	// LastHappened is a time after which neither a step nor a consequence happened, by their event times.
+	// LastHappened is an upper bound of the event times of the steps with the transition, and of those that deviated as their consequences.
 	LastHappened time.Time
 }
 
-// DeviationView returns the view of one of the version's deviations, with the sentences that explain it.
+// DeviationView returns what readers see of d, the counts of one deviating transition of the version, with the sentences that explain it.
 func (sv *SpecVersionState) DeviationView(d *machine.DeviationStats) DeviationView {
 	v := sv.UnexplainedView(d)
 	if d.Explanation == "" && d.Reason != "" {
@@ -64,8 +68,8 @@ func (sv *SpecVersionState) DeviationView(d *machine.DeviationStats) DeviationVi
 	return v
 }
 
-// UnexplainedView returns the view of one of the version's deviations, without the work of wording an explanation. It has one only if that
-// is stored.
+// UnexplainedView returns what readers see of d, the counts of one deviating transition of the version. It saves the work of wording an
+// explanation, so the result has one only if d stores it.
 func (sv *SpecVersionState) UnexplainedView(d *machine.DeviationStats) DeviationView {
 	v := DeviationView{
 		Spec: sv.Key, Transition: d.T, Verdict: d.Verdict, Reason: d.Reason, Explanation: d.Explanation, Grade: d.Grade, Count: d.Count,
@@ -97,7 +101,8 @@ func (sv *SpecVersionState) ConformanceOfDeviation(d *machine.DeviationStats) st
 	return conformance.Of(f)
 }
 
-// factsOf returns the facts that decide the conformance of a deviation, without regard to runs and later steps.
+// factsOf returns the facts that decide the conformance of a deviating transition by itself, such as its verdict and whether the
+// specification has it. It disregards what the runs of instances and later steps have proved.
 func (sv *SpecVersionState) factsOf(d *machine.DeviationStats) conformance.Facts {
 	return conformance.Facts{Verdict: d.Verdict, Reason: d.Reason, Grade: d.Grade, Specified: sv.Specifies(d.T)}
 }
@@ -108,8 +113,9 @@ func (sv *SpecVersionState) RemoveDeviation(t model.Transition) {
 	delete(sv.Unshared, t)
 }
 
-// evictDeviations removes a tenth of the deviations from a full version, and adds their steps to Overflow. It takes the harmless before the
-// forbidden, those with unknown names before others, the rare before the frequent, the old before the recent.
+// evictDeviations makes room in a version that has reached its limit of different deviations. It removes a tenth of them, and keeps only a
+// total of their steps (Overflow). It takes the harmless before the forbidden, those with unknown states or actions before others, the rare
+// before the frequent, the old before the recent.
 func (sv *SpecVersionState) evictDeviations() {
 	type ranked struct {
 		*machine.DeviationStats
@@ -149,8 +155,8 @@ func (sv *SpecVersionState) namesKnown(t model.Transition) bool {
 	return known(t.From) && known(t.To) && sv.Table().HasAction(t.Action)
 }
 
-// RetireInto moves the deviations of a version that the shard is about to drop into the shard's ledger l. They are no less wrong because
-// their instances are gone. level is the feature level.
+// RetireInto adds the deviations of a version that the shard is about to drop to l, the shard's ledger of counters, where they stay listed.
+// They are no less wrong because their instances are gone. level is the feature level.
 func (sv *SpecVersionState) RetireInto(l ledger.Ledger, level uint32) {
 	var names []string
 	if level >= feature.Accounts {
@@ -178,7 +184,8 @@ func (sv *SpecVersionState) RetireInto(l ledger.Ledger, level uint32) {
 	}
 }
 
-// retiredStepKey returns the key under which a ledger counts a deviating transition of a retired version.
+// retiredStepKey returns the key under which the shard's ledger counts the deviating transition t once its version is dropped. All dropped
+// versions of a specification share the key.
 func retiredStepKey(version machine.SpecKey, t model.Transition) ledger.Key {
 	return ledger.Key{Namespace: version.Namespace, Spec: version.Name, Kind: ledger.Step, Transition: t}
 }

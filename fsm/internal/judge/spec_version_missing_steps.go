@@ -16,9 +16,10 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// MissingStepOf returns the entry that records the step c as missing from an instance. It completes the result of NewMissingStep with what
-// the specification and the history tell: the actions that the step may have had, whether it may have lowered a sum, and the span of time
-// in which it happened. That span grows by the clock tolerance, and to include the stored steps that are close to it.
+// MissingStepOf returns what an instance stores to remember that the step c is missing. To what the step itself tells (NewMissingStep), it
+// adds what the specification and the history tell: the actions that the step may have had, whether it may have lowered a sum that a rule
+// reads, and the span of time in which it happened. That span grows by the clock tolerance, and to include the stored steps that are close
+// to it; the parameter tolerance decides which are. reason says why the step is missing, and arrived is when Spex heard of it.
 func (sv *SpecVersionState) MissingStepOf(in *Instance, c *statev1.Step, reason string, arrived int64, tolerance closeStepCriteria) *statev1.MissingStep {
 	m := NewMissingStep(c, reason, arrived)
 	m.Seq = in.Seq
@@ -26,7 +27,9 @@ func (sv *SpecVersionState) MissingStepOf(in *Instance, c *statev1.Step, reason 
 	if c.GetAction() == "" && c.GetToState() != "" {
 		m.Actions = sv.ActionsInto(c.GetToState())
 	}
-	if m.EventTime == 0 && sv.RuleSet.Counts(c.GetAction()) { // without a time, a later step with this action may be another one
+	// Without an event time, a later step with this action may be another one, so it must not be recognised as the missing step by its
+	// action.
+	if m.EventTime == 0 && sv.RuleSet.Counts(c.GetAction()) {
 		m.Event = 0
 	}
 	switch {
@@ -36,7 +39,7 @@ func (sv *SpecVersionState) MissingStepOf(in *Instance, c *statev1.Step, reason 
 	default:
 		m.Until = min(m.Until+sv.TimeSettings.Tolerance, arrived)
 		afterUntimed := in.History.Has(in.Seq) && in.History.At(in.Seq).Untimed()
-		if afterUntimed || m.Version != nil { // the times do not tell which steps came before
+		if afterUntimed || m.Version != nil { // event times do not tell which stored steps came before the missing one
 			m.Until = arrived
 		}
 		lost := Step{Time: arrived, StepInput: InputOf(c)}
@@ -50,8 +53,9 @@ func (sv *SpecVersionState) MissingStepOf(in *Instance, c *statev1.Step, reason 
 	return m
 }
 
-// NewMissingStep returns the entry that records the step c as missing, as far as the step alone tells: its action, its time, and hashes by
-// which it is recognised if it still arrives. reason is one of package missingstep, and arrived is when the news of the step reached Spex.
+// NewMissingStep returns what an instance stores to remember that the step c is missing, as far as the step alone tells: its action, its
+// time, and hashes by which it is recognised if it still arrives. reason says why it is missing, as a constant of package missingstep, and
+// arrived is when the news of the step reached Spex.
 func NewMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.MissingStep {
 	m := &statev1.MissingStep{Reason: reason, From: arrived, Until: arrived}
 	what := cmp.Or(c.GetAction(), c.GetToState())
@@ -81,7 +85,7 @@ func NewMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.Miss
 func (sv *SpecVersionState) HasNegativeAmounts(in *Instance) bool {
 	first := max(in.History.First, in.Seq+1-min(in.Seq, MaxReplayed))
 	for _, m := range in.Missing {
-		if m.Steps > 0 && m.Seq > in.Migrated { // the entry's MayLower has the answer for the steps before it
+		if m.Steps > 0 && m.Seq > in.Migrated { // this missing step already records (MayLower) whether a step before it has lowered a sum
 			first = max(first, m.Seq+1)
 		}
 	}
@@ -94,7 +98,7 @@ func (sv *SpecVersionState) HasNegativeAmounts(in *Instance) bool {
 	return ofMissingStep || slices.ContainsFunc(sv.RuleCounts, (*typesv1.RuleCounts).GetAwayFromLimit)
 }
 
-// ActionsInto returns the action of each transition that leads to a state.
+// ActionsInto returns the action of each transition of the specification that leads to a state.
 func (sv *SpecVersionState) ActionsInto(state string) (actions []string) {
 	for _, t := range sv.TransitionsFor("", state) {
 		actions = append(actions, t.Action)
@@ -102,8 +106,8 @@ func (sv *SpecVersionState) ActionsInto(state string) (actions []string) {
 	return actions
 }
 
-// TimesOfFindings returns the sorted times of the kept steps that are forbidden, have timed out, or have a finding that is held against the
-// instance.
+// TimesOfFindings returns the sorted times of those steps in an instance's history that are forbidden, were followed by a timeout, or have
+// a finding that is held against the instance.
 func (sv *SpecVersionState) TimesOfFindings(in *Instance) (times []int64) {
 	if in.Deviations == nil {
 		return nil
@@ -118,18 +122,19 @@ func (sv *SpecVersionState) TimesOfFindings(in *Instance) (times []int64) {
 	return times
 }
 
-// MayHaveBroken reports whether a step of an instance may have broken a rule. The state of the rules forgets a rule that a migration
-// has changed, but the history keeps its findings.
+// MayHaveBroken reports whether a step of an instance may have broken a rule. The instance's rule state tells that, except for a rule that
+// a migration has changed, whose findings only the history keeps. So if some rule looks at every step, any forbidden conformance counts.
 func (sv *SpecVersionState) MayHaveBroken(in *Instance) bool {
 	return in.Rules.GetBroken() != 0 || sv.RuleSet.Follows() && in.Worst == conformance.Forbidden
 }
 
-// maxCandidateTransitions bounds the length of the result of candidateTransitions.
+// maxCandidateTransitions bounds the list of transitions under which a step may have been counted as a deviation. The judge guesses that
+// list from the specification when it withdraws findings that another shard may have counted.
 const maxCandidateTransitions = 4096
 
-// candidateTransitions returns the transitions that a step with an action of the specification could have in any of its states, also where
-// the action is forbidden: to a target of the action, or to the same state. The list may have duplicates, and leaves out states beyond its
-// limit.
+// candidateTransitions returns the transitions under which a step with an action of the specification may have been counted as a deviation:
+// from any state, also one that forbids the action, to a target of the action or to the same state. The list may have duplicates. For a
+// large specification it leaves out states, so as not to exceed maxCandidateTransitions.
 func (sv *SpecVersionState) candidateTransitions() (list []model.Transition) {
 	all, seen := sv.Definition.GetTransitions(), map[string]bool{}
 	for _, specified := range all {
@@ -146,15 +151,16 @@ func (sv *SpecVersionState) candidateTransitions() (list []model.Transition) {
 	return list
 }
 
-// StatesIfUndone returns the states to which an instance may have gone back if its step st is undone, because the database has lost the
-// commit. It returns nil for an allowed step that has kept the state.
+// StatesIfUndone returns the states to which an instance may have gone back if its step st is undone, because the database of an outbox has
+// lost the commit in a failover. It returns nil for an allowed step that has kept the state.
 func (sv *SpecVersionState) StatesIfUndone(st *Step) []string {
 	switch {
-	case st.Kind.afterGap(): // nobody has seen the state before it
+	case st.Kind.afterGap(): // the step is an adoption or ends a gap, so nobody has seen the state before it
 		return sv.StatesBefore("")
 	case sv.ActionToRepeat(st) == spec.Initialisation:
 		return []string{st.T.To}
-	case st.Verdict != typesv1.Verdict_VERDICT_OK || st.Excused(): // the step before it may be late or missing
+	// The step was not plainly allowed, so the step before it may be late or missing, and its stored old state may be wrong.
+	case st.Verdict != typesv1.Verdict_VERDICT_OK || st.Excused():
 		return sv.StatesBefore(st.T.Action)
 	case st.T.From == st.T.To:
 		return nil
@@ -175,9 +181,9 @@ func (sv *SpecVersionState) StatesBefore(action string) (states []string) {
 	return states
 }
 
-// ActionToRepeat returns the action by which a step is matched with an undone step that it may repeat. That is its own action, or
-// spec.Initialisation for a beginning. A second beginning is stored as an inferred step into the initial state, so such a step counts as
-// one.
+// ActionToRepeat returns the action by which to tell whether a step repeats one whose commit a database has lost. That is its own action,
+// or spec.Initialisation for the beginning of an instance. A second beginning is stored as a step into the initial state whose action Spex
+// has inferred, so such a step counts as a beginning too.
 func (sv *SpecVersionState) ActionToRepeat(st *Step) string {
 	if st.T.From == "" || st.Kind == StepInferred && st.T.To == sv.Definition.GetInitialState() {
 		return spec.Initialisation

@@ -12,9 +12,10 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// FirstStepFor returns the first step of an unknown instance that the observation c begins or adopts, from feature.Adoption on. Where it
-// can, that step leads to the state before the record, so that the record is judged as a second step; continues is set then. The step has
-// no target if nothing tells the state. ended is the state in which an earlier instance of the identifier was pruned, or empty.
+// FirstStepFor returns the first step of an unknown instance that the observation c begins or adopts, from the level feature.Adoption on.
+// Where it can, that step leads to the state before the event that c tells of, so that c is then judged as a second step; continues is set
+// in that case. The step has no target if nothing tells the state. ended is the state in which an earlier instance of the identifier was
+// pruned, or empty.
 func (sv *SpecVersionState) FirstStepFor(c *statev1.Step, ended string) (first StepFromObservation, continues bool) {
 	o, initial := c.GetObservation(), sv.Definition.GetInitialState()
 	switch {
@@ -39,8 +40,8 @@ func (sv *SpecVersionState) FirstStepFor(c *statev1.Step, ended string) (first S
 }
 
 // FirstStepAsObserved returns the first step of an unknown instance that the observation c begins or adopts, in the state that c names or
-// its action implies. Unlike FirstStepFor, it does not search for the state before the record. The step has no target if nothing tells the
-// state. continues is set if the observation may have a further step from there.
+// its action implies. It does not try to infer an earlier state, as FirstStepFor does. The step has no target if nothing tells the state.
+// continues is set if the observation may have a further step from there.
 func (sv *SpecVersionState) FirstStepAsObserved(c *statev1.Step) (first StepFromObservation, continues bool) {
 	switch o := c.GetObservation(); {
 	case o.GetMode() == statev1.Observation_MODE_BEGINS && sv.beginsBy(c.GetAction()):
@@ -55,14 +56,14 @@ func (sv *SpecVersionState) FirstStepAsObserved(c *statev1.Step) (first StepFrom
 // beginsBy reports whether the specification allows an action as the first step of an instance.
 func (sv *SpecVersionState) beginsBy(action string) bool { return sv.Table().BeginsBy(action) }
 
-// isWrongFirstAction reports whether a record that begins an instance has an action of the specification that cannot be the first step. to
-// is the state that the record names, or empty.
+// isWrongFirstAction reports whether a source's record that begins an instance has an action that the specification has, but does not allow
+// as the first step. to is the state that the record names, or empty.
 func (sv *SpecVersionState) isWrongFirstAction(action, to string) bool {
 	return sv.beginnings().WrongFirst(action, to)
 }
 
-// beginnings returns what decides in which state an unknown instance of this version begins. It uses the version's caches, so only the
-// goroutine that calls Apply may use it.
+// beginnings returns the helper of package lookup that decides, from a source's first record about an unknown instance of this version, in
+// which state the instance begins. It uses the version's caches, so only the goroutine that applies log entries may use it.
 func (sv *SpecVersionState) beginnings() lookup.Beginnings {
 	return lookup.Beginnings{Table: sv.Table(), Judges: lookup.Judges(sv.Definition), Version: specVersionAdapter{sv}}
 }
@@ -78,20 +79,20 @@ func (v specVersionAdapter) Remembers(actions []string) bool {
 // HasState reports whether the specification or its model has a state.
 func (v specVersionAdapter) HasState(state string) bool { return v.version.HasState(state) }
 
-// Transitions returns the specification's transitions with an action and a target, where "" matches all.
+// Transitions returns the specification's transitions with the given action and target state. An empty argument matches all.
 func (v specVersionAdapter) Transitions(action, to string) []model.Transition {
 	return v.version.TransitionsFor(action, to)
 }
 
-// TransitionsFor returns the specification's transitions with an action and a target, sorted. "" matches all. The result is cached: the
-// caller must not change it, and must be the goroutine that calls Apply.
+// TransitionsFor returns the specification's transitions with the given action and target state, sorted. An empty argument matches all. The
+// result is cached: the caller must not change it, and must be the goroutine that applies log entries.
 func (sv *SpecVersionState) TransitionsFor(action, to string) []model.Transition {
 	return cachedResult(&sv.Cache.transitions, [2]string{action, to}, func() []model.Transition { return sv.Table().Transitions(action, to) })
 }
 
 // ActionBetween returns the action for a step that names only its state: the first, by name, that leads from one state to the other. It
 // asks the specification, and then the model, which may have accepted transitions and states with names of its own. If neither has one, it
-// returns spec.Unknown.
+// returns the placeholder action spec.Unknown.
 func (sv *SpecVersionState) ActionBetween(from, to string) string {
 	if action := sv.Table().ActionBetween(from, to); action != "" {
 		return action
@@ -106,31 +107,34 @@ func (sv *SpecVersionState) ActionBetween(from, to string) string {
 	return slices.Min(actions)
 }
 
-// ActionsBetween returns all actions by which the specification leads from one state to another, sorted. A step that names only its state
-// may have had any of them. Only the goroutine that calls Apply may call it.
+// ActionsBetween returns all actions by which the specification leads directly from one state to another, sorted. A step that names only
+// its state may have had any of them. Only the goroutine that applies log entries may call it.
 func (sv *SpecVersionState) ActionsBetween(from, to string) []string {
 	return cachedResult(&sv.Cache.between, [2]string{from, to}, func() []string { return sv.Table().ActionsBetween(from, to) })
 }
 
 // possibleUnseenActions is the set of actions that an instance may have taken unseen between two states, or may still take from a state.
 type possibleUnseenActions struct {
-	// actions is sorted.
+	// actions has the possible actions, sorted by name.
 	actions []string
-	// Known is false if the specification cannot tell, since it lacks the state, or has no path between the two.
+	// Known is false if the specification cannot tell which actions are possible, since it lacks the instance's state, or has no path from
+	// the state before the unseen steps to the state after them. Every action counts as possible then.
 	Known bool
 }
 
-// MayHave reports whether an action is possible. Every action is, if the specification cannot tell.
+// MayHave reports whether an action is in the set of those that the instance may have taken, or may still take. Every action is, if the
+// specification cannot tell.
 func (g possibleUnseenActions) MayHave(action string) bool {
 	_, found := slices.BinarySearch(g.actions, action)
 	return found || !g.Known
 }
 
-// Empty reports whether the specification shows that no action is possible.
+// Empty reports whether the specification proves that the set is empty: the instance cannot have taken any action unseen, or can take none
+// any more.
 func (g possibleUnseenActions) Empty() bool { return g.Known && len(g.actions) == 0 }
 
-// ActionsInGap returns the actions that an instance may have taken if it was seen in the state from, and next in the state to. Only the
-// goroutine that calls Apply may call it.
+// ActionsInGap returns the actions that an instance may have taken unseen, if it was seen in the first given state, and next in the second.
+// Only the goroutine that applies log entries may call it.
 func (sv *SpecVersionState) ActionsInGap(from, to string) possibleUnseenActions {
 	return cachedResult(&sv.Cache.gaps, [2]string{from, to}, func() (g possibleUnseenActions) {
 		g.actions, g.Known = sv.Table().Meanwhile(from, to)
@@ -146,8 +150,8 @@ func (sv *SpecVersionState) actionsAhead(state string) possibleUnseenActions {
 	})
 }
 
-// GapMatters reports whether an instance that is in the same state after a gap may have taken steps that its rules or
-// timeouts should have seen.
+// GapMatters reports whether an instance that is in the given state both before and after a gap in a source may have taken steps meanwhile
+// that its rules or timeouts should have seen.
 func (sv *SpecVersionState) GapMatters(state string) bool {
 	if d := sv.Definition; len(d.GetRules())+len(d.GetTimeouts()) == 0 && sv.TimeSettings.Timeout == 0 {
 		return false
@@ -159,8 +163,8 @@ func (sv *SpecVersionState) GapMatters(state string) bool {
 	return !g.Empty()
 }
 
-// onlyStaysIn reports whether an instance that is in the same state after a gap may have taken steps, but only stays: actions that keep the
-// state and are no progress, such as a comment.
+// onlyStaysIn reports whether an instance that is in the given state both before and after a gap in a source may have taken steps
+// meanwhile, but only with actions that keep the state and are no progress, such as a comment.
 func (sv *SpecVersionState) onlyStaysIn(state string) bool {
 	g := sv.ActionsInGap(state, state)
 	return len(g.actions) > 0 && slices.Equal(g.actions, sv.Table().Staying(state))
@@ -182,8 +186,8 @@ func (sv *SpecVersionState) mayHaveTaken(in *Instance, state, action string) boo
 }
 
 // UnrecordedActions returns a function that reports whether the history of an instance may lack steps with an action, although it shows no
-// gap. That can be so because a resync that finds its instance in the same state may store no step. sv is the version whose rules would
-// count such steps, as after a migration.
+// gap. That can be so because a resync after a gap may store no step if it finds the instance in the same state. sv is the version whose
+// rules would count such steps, such as the target of a migration.
 func (sv *SpecVersionState) UnrecordedActions(in *Instance) func(action string) bool {
 	listed := in.Rows.Unrecorded()
 	return func(action string) bool {
@@ -199,11 +203,11 @@ func (sv *SpecVersionState) UnrecordedActions(in *Instance) func(action string) 
 	}
 }
 
-// The rest of this file gathers what the specification, the rows of a database and the history tell about steps that nobody has seen, from
-// feature.Proof on. Package rules decides what follows for deadlines.
+// The rest of this file gathers what the specification, the rows of a database and the history tell about the steps that Spex has not seen,
+// before an adoption or in a gap. It serves the levels from feature.Proof on. Package rules decides what follows for deadlines.
 
-// unseenBefore returns what is known about the unseen steps that st, an adoption, a resync or an implied step, stands for. before is the
-// sequence number of the step before it, or 0. backfill may be nil.
+// unseenBefore returns what is known about the unseen steps that st, an adoption, a resync or an implied step, stands for. The parameter
+// before is the sequence number of the step that precedes st, or 0. backfill may be nil.
 func (sv *SpecVersionState) unseenBefore(in *Instance, st *Step, before uint64, backfill *statev1.PastPart) *rules.Unseen {
 	u := &rules.Unseen{
 		Graph: sv.Graph(), Entered: st.Extra.GetEntered(), Progressed: st.Extra.GetProgressed(), Missed: st.Kind == StepImplied,
@@ -221,8 +225,9 @@ func (sv *SpecVersionState) unseenBefore(in *Instance, st *Step, before uint64, 
 	return u
 }
 
-// dateByRows stores in st, an adoption or a resync that is about to be added, the times that the database rows of its request tell: the
-// time in the instance's own row, by when the instance had entered its state, and by when it had made its last progress.
+// dateByRows dates the unseen steps that st, an adoption or a resync that is about to be added, stands for. It stores up to three times in
+// st, from the database rows that came with the request req: the time in the instance's own row, the time by which the instance had entered
+// its state, and the time by which it had last taken a step that restarts a timeout.
 func (sv *SpecVersionState) dateByRows(in *Instance, st *Step, req *StepRequest) {
 	row, backfill := sv.rowTime(req.SourceInfo, st.T.To), wholeBackfill(req.Backfill)
 	moves, loops := sv.movesAndLoopsInto(st.T.To)
@@ -230,7 +235,7 @@ func (sv *SpecVersionState) dateByRows(in *Instance, st *Step, req *StepRequest)
 		st.EditExtra().RowTime = row
 	}
 	move := in.History.lastMove(in.Latest())
-	// A time from before the gap was not set by a change in it, and a time in the future cannot be true.
+	// The instance cannot have entered its state at a time before its last known change of state, nor at a time in the future.
 	possible := func(at int64) bool {
 		return at != 0 && at <= st.Time && (move == nil || at > move.eventOrLogTime())
 	}
@@ -256,14 +261,15 @@ func (sv *SpecVersionState) dateByRows(in *Instance, st *Step, req *StepRequest)
 
 // gapTimeoutEffect says what the unseen steps that an adoption or a resync stands for mean to the transition timeout.
 type gapTimeoutEffect struct {
-	// noProgress is set if none of the steps can have restarted the timeout.
+	// noProgress is set if none of the unseen steps in the gap can have restarted the transition timeout.
 	noProgress bool
-	// leftBy is by when they had changed the state. It is 0 if that is unknown, or if the state is the same.
+	// leftBy is the time by which the unseen steps in the gap had changed the instance's state. It is 0 if that is unknown, or if the state
+	// is the same after the gap.
 	leftBy int64
 }
 
-// gapProgressOf returns whether and by when an instance has made progress in the gap that ends with st, an adoption or a resync that is
-// about to be added.
+// gapProgressOf returns what the unseen steps in a gap mean to the transition timeout of an instance: whether they can have restarted it,
+// and by when they had changed the state. st is the adoption or resync that ends the gap, and is about to be added.
 func (sv *SpecVersionState) gapProgressOf(in *Instance, st *Step) *gapTimeoutEffect {
 	u := sv.unseenBefore(in, st, in.Latest(), nil)
 	if st.T.From == st.T.To {
@@ -272,8 +278,9 @@ func (sv *SpecVersionState) gapProgressOf(in *Instance, st *Step) *gapTimeoutEff
 	return &gapTimeoutEffect{leftBy: cmp.Or(u.Entered, st.EventTime)}
 }
 
-// guessedState reports whether the state in which the step st has adopted an instance is only one of several from which its next step may
-// have begun. a comes from the adopting request, and is nil for an adoption that is read from the history.
+// guessedState reports whether the state in which the step st has adopted an instance is a guess: only one of several from which its next
+// step may have begun. The parameter a has what the adopting request tells of the earlier steps, and is nil for an adoption that is read
+// from the history.
 func (sv *SpecVersionState) guessedState(in *Instance, st *Step, a *adoptionInfo) bool {
 	if a != nil {
 		return a.backfillState != st.T.To
@@ -289,8 +296,9 @@ func (sv *SpecVersionState) guessedState(in *Instance, st *Step, a *adoptionInfo
 	return len(transitions) == 0 || transitions[0].From != transitions[len(transitions)-1].From
 }
 
-// stayedInGap reports whether an instance has provably kept its state during the gap that the step st ends: its row is untouched, or no
-// path leads back to the state. move is the last step before the gap that may have changed the state, or nil.
+// stayedInGap reports whether an instance has provably kept its state during the gap that the step st ends. It must be in the same state as
+// before, and either the time in its database row is unchanged, or no path of the specification leads back to that state. move is the last
+// step before the gap that may have changed the state, or nil.
 func (sv *SpecVersionState) stayedInGap(st, move *Step) bool {
 	if st.T.From != st.T.To {
 		return false
@@ -300,8 +308,8 @@ func (sv *SpecVersionState) stayedInGap(st, move *Step) bool {
 	return untouched || !sv.Graph().MayReturn(st.T.To)
 }
 
-// rowTime returns the time in the database row that r describes, if it tells by when the row had come to state, and else 0. A time of
-// creation tells that only for an initial state to which no transition leads back.
+// rowTime returns the time in a database row, if it tells by when the row had come to the given state, and else 0. r is what a source says
+// about the row. A time of creation tells that only for an initial state to which no transition leads back.
 func (sv *SpecVersionState) rowTime(r *typesv1.Reading, state string) int64 {
 	if !r.GetRowTimeIsCreation() {
 		return r.GetRowTime()
@@ -331,7 +339,7 @@ func lastRowTime(backfill *statev1.PastPart, actions []string) (at int64, told b
 	return at, true
 }
 
-// wholeBackfill returns a part of a backfill if it is the only part, and else nil. part may be nil.
+// wholeBackfill returns part if it has a whole backfill, and nil if the backfill was sent in several parts. part may be nil.
 func wholeBackfill(part *statev1.PastPart) *statev1.PastPart {
 	if part.GetMore() || part.GetContinues() {
 		return nil
@@ -352,8 +360,8 @@ func (sv *SpecVersionState) movesAndLoopsInto(state string) (moves, loops []stri
 	return moves, loops
 }
 
-// Graph returns the transitions that a correct instance can take: those of the specification with its beginning and the actions that keep a
-// state, and the accepted ones. Only the goroutine that calls Apply may call it.
+// Graph returns the transitions that a correct instance can take: those of the specification, including the beginning and the actions that
+// keep a state, and those that a person has accepted. Only the goroutine that applies log entries may call it.
 func (sv *SpecVersionState) Graph() *rules.Graph {
 	if sv.Cache.graph != nil {
 		return sv.Cache.graph

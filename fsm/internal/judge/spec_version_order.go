@@ -27,8 +27,8 @@ func (sv *SpecVersionState) AfterForbidden(h *StepHistory, seq uint64, level uin
 	return h.Has(before) && h.At(before).isImpliedByNext(level) && sv.forbids(h.At(before))
 }
 
-// faultsAt returns the faults of a request in a history that are no findings of rules: a forbidden transition, and a missed transition
-// timeout after its step.
+// faultsAt returns those faults of the request e in a history that are no findings of rules: a forbidden transition, and a missed
+// transition timeout after its step.
 func (sv *SpecVersionState) faultsAt(h *StepHistory, e requestSeqs) (list []faultKey) {
 	if sv.forbidsRequest(h, e) {
 		list = append(list, faultKey{seq: e.seq, kind: typesv1.ReportKind_REPORT_KIND_DEVIATION})
@@ -44,7 +44,8 @@ func (sv *SpecVersionState) forbidsRequest(h *StepHistory, e requestSeqs) bool {
 	return sv.forbids(h.At(e.seq)) || e.impliedSeq != 0 && sv.forbids(h.At(e.impliedSeq))
 }
 
-// hasRecentFault reports whether one of the last MaxReplayed steps, which a replay can reach, may have a fault.
+// hasRecentFault reports whether one of the latest steps of an instance may have a fault. It looks as far back as a replay usually reaches
+// (MaxReplayed steps).
 func (sv *SpecVersionState) hasRecentFault(in *Instance) bool {
 	oldest := in.History.ScanStartFor(PropertyFault, MaxReplayed)
 	for seq := in.Seq; seq >= oldest; seq-- {
@@ -55,7 +56,8 @@ func (sv *SpecVersionState) hasRecentFault(in *Instance) bool {
 	return false
 }
 
-// hasFaultyTransaction reports whether the latest step belongs to a transaction with several steps, of which one is at fault.
+// hasFaultyTransaction reports whether the latest step of an instance belongs to a database transaction with several steps, of which one is
+// forbidden or has broken a rule.
 func (sv *SpecVersionState) hasFaultyTransaction(in *Instance) bool {
 	h := &in.History
 	last, steps, faulty := h.At(in.Latest()), 0, false
@@ -66,15 +68,15 @@ func (sv *SpecVersionState) hasFaultyTransaction(in *Instance) bool {
 	return steps > 1 && faulty
 }
 
-// sameVerdict reports whether two judged copies of a step count for the same transition, or for the same deviation. If so, a revision has
-// nothing to correct.
+// sameVerdict reports whether a and b, the same step as two replays or histories have judged it, count for the same transition, or for the
+// same deviation. If so, a revision has nothing to correct.
 func (sv *SpecVersionState) sameVerdict(a, b *Step) bool {
 	switch {
 	case a.Kind == StepSetAside || b.Kind == StepSetAside:
 		return a.Kind == b.Kind
 	case *a.T != *b.T, a.Excused() != b.Excused(), a.Kind.afterGap() != b.Kind.afterGap(), a.Judgement.GetCauseState() != b.Judgement.GetCauseState():
 		return false
-	case sv.Accepted.Has(*a.T): // the step may have been a deviation until a person accepted it
+	case sv.Accepted.Has(*a.T): // the verdicts may differ only because a person has accepted the transition since
 		return true
 	case a.Origin.GetDeviates() != b.Origin.GetDeviates():
 		return false
@@ -83,13 +85,13 @@ func (sv *SpecVersionState) sameVerdict(a, b *Step) bool {
 	return sameOrigin && a.Judgement.GetReason() == b.Judgement.GetReason()
 }
 
-// TimeoutDueAfter returns when the transition timeout after a step ends.
+// TimeoutDueAfter returns the time by which another step must follow the step st, or else the instance misses its transition timeout.
 func (sv *SpecVersionState) TimeoutDueAfter(st *Step) int64 {
 	return min(cmp.Or(st.timeoutStart(), st.Time)+st.ClockUncertainty(), st.Time) + sv.TimeSettings.Timeout
 }
 
-// keepsState reports whether a request leaves its instance in its state, whichever state that is. asked has only what the request itself
-// says about its transition.
+// keepsState reports whether a request leaves its instance in its state, whichever state that is, as a comment on an order does. asked is
+// the request's transition with only what its sender has named; a state or action that Spex would derive is empty.
 func (sv *SpecVersionState) keepsState(asked model.Transition) bool {
 	return asked.Action != "" && sv.Table().OnlyStays(asked.Action) && asked.To == asked.From
 }
@@ -97,15 +99,16 @@ func (sv *SpecVersionState) keepsState(asked model.Transition) bool {
 // UninsertedEvidence returns the order evidence to store with a late step that cannot get its rank, and is added at the end of the history
 // instead. No replay may move that step.
 func (sv *SpecVersionState) UninsertedEvidence(e OrderEvidence) OrderEvidence {
-	if sv.RuleSet.Follows() { // rules must not take its fields for the newest values
+	// The step is flagged as late, so that rules which read previous values do not take its fields for the newest ones.
+	if sv.RuleSet.Follows() {
 		e.Flags |= ArrivedLate
 	}
 	e.Flags &^= Movable
 	return e
 }
 
-// ImpliesBeginning reports whether an observation that may adopt an unknown instance would begin it instead, because the instance must be
-// new.
+// ImpliesBeginning reports whether the observation c, which is allowed to adopt an unknown instance, would begin it instead, because it
+// shows that the instance must be new.
 func (sv *SpecVersionState) ImpliesBeginning(c *statev1.Step) bool {
 	if c.GetObservation().GetMode() != statev1.Observation_MODE_ADOPT {
 		return false
@@ -124,13 +127,14 @@ func (sv *SpecVersionState) beforeBeginning(in *Instance, at int64) bool {
 	return dated && at < min(first.EventTime, first.arrived())-max(rules.Skew, sv.TimeSettings.Tolerance)
 }
 
-// savedStateInterval returns the usual number of steps between two saved states: a quarter of the history limit, within fixed bounds.
+// savedStateInterval returns the usual number of steps between two saved states of an instance: a quarter of the steps that the
+// specification lets a history keep, within fixed bounds.
 func (sv *SpecVersionState) savedStateInterval() uint64 {
 	return uint64(min(max(HistoryLimit(sv.Definition)/4, minSavedApart), MaxSavedApart))
 }
 
-// savedStateIntervalAt returns how many steps may lie between two saved states that are age steps back. Older states are kept farther
-// apart.
+// savedStateIntervalAt returns how many steps may lie between two saved states of an instance, given how many steps have come since (the
+// parameter age). Older states are kept farther apart.
 func (sv *SpecVersionState) savedStateIntervalAt(age uint64) uint64 {
 	switch {
 	case age <= denseSteps:
@@ -141,9 +145,9 @@ func (sv *SpecVersionState) savedStateIntervalAt(age uint64) uint64 {
 	return 2 * MaxSavedApart
 }
 
-// SameEventStepOf returns the sequence number of the recent stored step that may tell of the same event as the new step next, or 0. One of
-// the two must be from a source and the other from a program, and their times within the clock tolerance. Of several, it takes the nearest
-// in time.
+// SameEventStepOf returns the sequence number of the recent stored step that may tell of the same event as a new step (the parameter next),
+// or 0. One of the two must be from a source and the other from a program, and their times within the clock tolerance. Of several, it takes
+// the nearest in time.
 func (sv *SpecVersionState) SameEventStepOf(in *Instance, next *Step) (sameEvent uint64) {
 	h, at, nearest := &in.History, next.Happened(), sv.TimeSettings.Tolerance
 	oldest := h.ScanStartSince(max(at, 0)-nearest, MaxReplayed)
@@ -164,14 +168,15 @@ func (sv *SpecVersionState) SameEventStepOf(in *Instance, next *Step) (sameEvent
 	return sameEvent
 }
 
-// SameEvent reports whether record, a step from a source, may tell of the same event as reported, a step from a program. It compares their
-// actions, states and data, and not their times.
+// SameEvent reports whether a step from a source (the parameter record) may tell of the same event as a step from a program (the parameter
+// reported). It compares their actions, states and data, and not their times.
 func (sv *SpecVersionState) SameEvent(record, reported *Step) bool {
 	r, t := record.requestedTransition(), reported.requestedTransition()
 	switch {
 	case t.Action == "", r.To != "" && t.To != "" && r.To != t.To:
 		return false
-	case sv.Table().OnlyStays(t.Action) && sv.RuleSet.Differ(t.Action, record.Data, reported.Data): // only its data tells one refund from the next
+	// An action that always keeps the state, such as a refund, may happen many times, and only its data tells one from the next.
+	case sv.Table().OnlyStays(t.Action) && sv.RuleSet.Differ(t.Action, record.Data, reported.Data):
 		return false
 	case r.Action != "":
 		return r.Action == t.Action && record.Database != 0

@@ -12,7 +12,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// OutcomeAt returns the outcome of the kept step seq without its findings, and its judgement with the explanation. run may be nil.
+// OutcomeAt returns what users are told about the step seq, which must still be in the history h: its outcome, without the findings of
+// rules, and its judgement with the explaining sentence. run is the state of the instance's run, and may be nil.
 func (sv *SpecVersionState) OutcomeAt(h *StepHistory, run *RunState, seq uint64) (Outcome, *typesv1.Judgement) {
 	st := h.At(seq)
 	c, proof := sv.ConformanceAt(h, run, seq)
@@ -23,7 +24,7 @@ func (sv *SpecVersionState) OutcomeAt(h *StepHistory, run *RunState, seq uint64)
 	return Outcome{Conformance: c, Origin: st.Origin, Proof: sv.ViolationMessage(proof)}, sv.WithExplanation(t, st.Judgement)
 }
 
-// AddFindings adds the findings of the step st to its outcome, each explained by the version that has made it. A broken rule makes the
+// AddFindings adds the findings of the step st to its outcome o, each explained by the version that has made it. A broken rule makes the
 // outcome forbidden. id is the id of the instance, and spans has its versions if it was migrated.
 func (sv *SpecVersionState) AddFindings(o *Outcome, st *Step, id string, spans VersionSpans) {
 	var list []*typesv1.Finding
@@ -41,7 +42,8 @@ func (sv *SpecVersionState) ConformanceOf(in *Instance) string {
 	if in.Awaiting > 0 {
 		worst = conformance.Worse(worst, conformance.Pending)
 	}
-	if in.OffModel || in.Run != nil && len(in.Run.Violations) > 0 { // in.Worst lacks the steps of earlier feature levels
+	// The stored worst conformance (in.Worst) lacks the steps that earlier feature levels have judged, so the history is searched too.
+	if in.OffModel || in.Run != nil && len(in.Run.Violations) > 0 {
 		for seq := max(in.History.First, in.Migrated+1); seq <= in.Seq && worst != conformance.Forbidden; seq++ {
 			c, _ := sv.ConformanceAt(&in.History, in.Run, seq)
 			worst = conformance.Worse(worst, c)
@@ -50,8 +52,8 @@ func (sv *SpecVersionState) ConformanceOf(in *Instance) string {
 	return worst
 }
 
-// ConformanceAt returns the conformance of the kept step seq. If only the instance's run shows that the step is forbidden, it also returns
-// the violation. run may be nil.
+// ConformanceAt returns the conformance of the step seq, which must still be in the history h. If only the instance's whole run shows that
+// the step is forbidden, it also returns that violation. run may be nil.
 func (sv *SpecVersionState) ConformanceAt(h *StepHistory, run *RunState, seq uint64) (string, *RunViolation) {
 	st := h.At(seq)
 	f := sv.ConformanceFacts(*st.T, st.Verdict, st.Judgement)
@@ -71,13 +73,14 @@ func (sv *SpecVersionState) ConformanceAlone(st *Step) string {
 }
 
 // ConformanceFromVerdict returns the conformance of a step that has left the history, so that only its transition and its verdict are
-// known. proven is set if the instance's run forbids the step. It returns "" if only the lost judgement would tell. sv may be nil.
+// known. proven is set if the instance's run forbids the step. It returns "" if that takes the details of the step's judgement, which have
+// left the history with it. sv may be nil.
 func (sv *SpecVersionState) ConformanceFromVerdict(t model.Transition, v typesv1.Verdict, proven bool) string {
 	f := sv.ConformanceFacts(t, v, nil)
 	f.Proven = proven
 	if sv != nil && lookup.Judges(sv.Definition) && v != typesv1.Verdict_VERDICT_OK {
-		// A step that the specification allows has the graver verdict only if the model lacks specified transitions. Otherwise the state
-		// after its cause must have forbidden it.
+		// A step that the specification allows gets the verdict "not equivalent" only if the model lacks transitions of the specification.
+		// If the model lacks none, the step must have been forbidden in the state after the step that it names as its cause.
 		_, reason := sv.Table().Find(t)
 		missing, _ := sv.countDifferences()
 		found := reason == "" || t.To == "" && sv.Table().Enables(t.From, t.Action)
@@ -86,11 +89,11 @@ func (sv *SpecVersionState) ConformanceFromVerdict(t model.Transition, v typesv1
 	if c := conformance.Of(f); c != conformance.Unclear {
 		return c
 	}
-	return "" // only the judgement would tell
+	return "" // only the step's judgement would tell, and that has left the history
 }
 
-// ConformanceFacts returns the facts that decide the conformance of a step with a transition, a verdict and a judgement, without regard to
-// its run. sv and judgement may be nil.
+// ConformanceFacts returns the facts from which package conformance decides the conformance of a step, given its transition, its verdict
+// and its judgement. It disregards the run of the step's instance. sv and judgement may be nil.
 func (sv *SpecVersionState) ConformanceFacts(t model.Transition, v typesv1.Verdict, judgement *typesv1.Judgement) conformance.Facts {
 	specified := sv != nil && v != typesv1.Verdict_VERDICT_OK && sv.Specifies(judgedTransition(t, judgement))
 	return conformance.Facts{Verdict: v, Reason: judgement.GetReason(), Grade: judgement.GetGrade(), Specified: specified}
@@ -100,14 +103,15 @@ func (sv *SpecVersionState) ConformanceFacts(t model.Transition, v typesv1.Verdi
 // differently. Readers add the sentence, with WithExplanation.
 
 const (
-	// maxCachedExplanations bounds the entries of an judgementTextCache.
+	// maxCachedExplanations bounds the memory of a version's cache of judgements with their explaining sentences. A cache with this many is
+	// emptied before it gets another.
 	maxCachedExplanations = 1024
-	// maxAllowedActions bounds the actions that an explained judgement lists as allowed instead of its step.
+	// maxAllowedActions bounds the actions that the explanation of a forbidden step lists as those that its state would have allowed.
 	maxAllowedActions = 20
 )
 
-// judgementTextCache keeps judgements to which readers have recently added the explanation, since a bad deploy repeats a few deviations many
-// times. It is safe for concurrent use.
+// judgementTextCache keeps the judgements of deviating steps to which readers have recently added the explaining sentence, since a bad
+// deploy repeats a few deviations many times. It is safe for concurrent use.
 type judgementTextCache struct {
 	mu    sync.Mutex // guards known
 	known map[judgementTextKey]*typesv1.Judgement
@@ -150,8 +154,9 @@ func (sv *SpecVersionState) WithExplanation(t model.Transition, judgement *types
 	return judgement
 }
 
-// explainReason returns the sentence that says why a step with the transition t has deviated, for a reason of package model that the shard
-// has given itself. It returns "" for other reasons.
+// explainReason returns the sentence that says why a step with the transition t has deviated. reason is one of the Reason constants of
+// package model. It words only the reasons that a shard finds while it applies a step, and returns "" for those that its leader finds for a
+// learned model.
 func (sv *SpecVersionState) explainReason(t model.Transition, reason string) string {
 	switch {
 	case reason == model.ReasonRunViolation:

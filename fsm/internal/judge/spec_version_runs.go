@@ -46,9 +46,9 @@ func FrontiersOf(name string, t *statev1.FrontierTable) (*model.Frontiers, error
 	return model.FrontiersFrom(table)
 }
 
-// frontiersWithNames computes the frontier table from a definition again, for explanations. The stored table has no names of states, which
-// are needed to name the part of a specification that forbids an action. It returns stored if the specification has no parts, or if the
-// tables differ.
+// frontiersWithNames computes the frontier table of a specification anew from its definition, to explain violations. The stored table has
+// no names of states. If a specification is composed of parallel parts, these names are needed to say which part forbids an action. It
+// returns the stored table if the specification has no parts, or if the new table differs from it.
 func frontiersWithNames(stored *model.Frontiers, definition *typesv1.Specification) *model.Frontiers {
 	if len(definition.GetParts()) == 0 {
 		return stored
@@ -57,30 +57,33 @@ func frontiersWithNames(stored *model.Frontiers, definition *typesv1.Specificati
 	if err != nil {
 		return stored
 	}
-	// Another release of Spex may have numbered the nodes differently.
+	// Another release of Spex may have numbered the nodes of the stored table differently, and stored frontiers fit only that numbering.
 	if fs := model.NewFrontiers(s); slices.EqualFunc(fs.Table().Steps, stored.Table().Steps, slices.Equal) {
 		return fs
 	}
 	return stored
 }
 
-// resumeRun corrects a run that has just followed a step to state, when a look-up or a person has allowed that step whatever the run says.
-// before is the frontier before the step. If the program continues from that state as usual, the instance may be anywhere in the
-// specification. Otherwise the step counts as far as the specification allows it.
+// resumeRun corrects the frontier of a run after a step that a look-up or a person has allowed, so that the step is no violation even if
+// the frontier says so. state is the step's target, and the parameter before is the frontier before the step. If the specification has that
+// state, or the model goes on from it, the instance may now be anywhere in the specification. Otherwise the frontier keeps its move, unless
+// that move would be a new violation.
 func (sv *SpecVersionState) resumeRun(run *RunState, before model.Frontier, state string) {
 	switch {
 	case sv.Table().HasState(state) || sv.continuesFrom(state):
 		run.Frontier, run.Anywhere = sv.internFrontier(sv.Frontiers.Anywhere()), true
 		if before.Violation() != model.NoViolation {
-			run.Frontier.Strict = nil // so that the weaker violation is not found again
+			// The run has a violation already. With nodes in its strict set again, it could find the weaker one, "not equivalent", anew.
+			run.Frontier.Strict = nil
 		}
 	case run.Frontier.Violation() != before.Violation():
 		run.Frontier = before
 	}
 }
 
-// internFrontier returns a frontier in a form that saves memory: a set with one node, or with all nodes, becomes a part of the array that
-// all instances share. A set with more than MaxFrontierPlaces nodes is replaced by the set of all nodes.
+// internFrontier returns a frontier in a form that saves memory: a set with one node of the specification, or with all nodes, becomes a
+// slice of an array that all instances share. A set with too many nodes to keep (over MaxFrontierPlaces) is replaced by the set of all
+// nodes.
 func (sv *SpecVersionState) internFrontier(f model.Frontier) model.Frontier {
 	every := sv.Frontiers.Anywhere().Strict
 	shared := func(set []uint32) []uint32 {
@@ -95,8 +98,8 @@ func (sv *SpecVersionState) internFrontier(f model.Frontier) model.Frontier {
 	return model.Frontier{Strict: shared(f.Strict), Weak: shared(f.Weak)}
 }
 
-// RestoreRunState returns the run state that RunState.AddToRecord has put into the stored record of an instance, or nil if the record has none.
-// sv may be nil; a record with a run state is an error then.
+// RestoreRunState decodes the state of an instance's run, with its frontier and violations, from the instance's stored record. It returns
+// nil if the record has none. sv may be nil; a record with a run state is an error then.
 func (sv *SpecVersionState) RestoreRunState(rec *statev1.InstanceRecord) (*RunState, error) {
 	if len(rec.GetFrontier()) == 0 {
 		return nil, nil
@@ -115,8 +118,8 @@ func (sv *SpecVersionState) RestoreRunState(rec *statev1.InstanceRecord) (*RunSt
 	return run, nil
 }
 
-// ViolationMessage returns the API's message about the violation of a run, with its explanation, and caches it in v. It returns nil if v is
-// nil.
+// ViolationMessage returns the API's message about v, a violation of the specification by the run of an instance, with its explanation. It
+// caches the message in v, and returns nil if v is nil.
 func (sv *SpecVersionState) ViolationMessage(v *RunViolation) *typesv1.RunViolation {
 	if v == nil {
 		return nil
@@ -127,11 +130,13 @@ func (sv *SpecVersionState) ViolationMessage(v *RunViolation) *typesv1.RunViolat
 	return v.message.Load()
 }
 
-// ExplainViolation returns the API's message about the violation of a run, with the sentence that explains it. The sentence is not part of
-// the state: releases may word it differently. sv may be nil, and then there is no sentence.
+// ExplainViolation returns the API's message about a violation of the specification by the run of an instance, with the sentence that
+// explains it. The sentence is not part of the replicated state, so releases of Spex may word it differently. sv may be nil, and then there
+// is no sentence.
 func (sv *SpecVersionState) ExplainViolation(rec *statev1.RunViolationRecord) *typesv1.RunViolation {
 	m := unexplainedViolation(rec)
-	if sv != nil && len(rec.GetBefore()) == 0 { // Judge.CountAllowed stores no frontier for an action that the specification lacks
+	// A violation that is stored without the frontier before it is for an action that the specification lacks (Judge.CountAllowed).
+	if sv != nil && len(rec.GetBefore()) == 0 {
 		m.Explanation = sv.explainReason(model.Transition{Action: rec.GetAction()}, model.ReasonActionNotInSpec)
 	}
 	var before model.Frontier
@@ -151,8 +156,8 @@ func unexplainedViolation(rec *statev1.RunViolationRecord) *typesv1.RunViolation
 	return &typesv1.RunViolation{Kind: rec.GetKind(), Seq: rec.GetSeq(), FoundSeq: rec.GetFoundSeq(), WhileLearning: rec.GetWhileLearning()}
 }
 
-// originOfViolation returns the earlier step that explains why only the run forbids the step seq: the last of the worst deviations before
-// it, since the last migration. It returns nil if the history has none.
+// originOfViolation returns the earlier step that explains why the step seq is forbidden, if only the instance's whole run shows that. It
+// is the last of the worst deviating steps before it, since the last migration. It returns nil if the history has none.
 func (sv *SpecVersionState) originOfViolation(in *Instance, seq uint64) (origin *typesv1.Origin) {
 	worst := conformance.OK
 	for seq--; seq > in.Migrated && in.History.Has(seq); seq-- {
