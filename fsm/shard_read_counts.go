@@ -18,16 +18,17 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Stats has the sizes of a shard's contents.
+// Stats says how much a shard holds: the numbers of its instances, waiting steps and versions of specifications.
 type Stats struct {
-	// Instances counts the live instances, Awaiting the steps that await a verdict, Outbox the queued items that the catalog has not
-	// acknowledged, and Specs the versions of specifications, including dropped ones that the shard remembers.
+	// Instances counts the live instances, and Awaiting the steps that await the verdict of a learned model. Outbox counts the learned
+	// transitions and deviations that the catalog has yet to acknowledge, and has nothing to do with a user's outbox table. Specs counts
+	// the versions of specifications, including dropped ones that the shard remembers.
 	Instances, Awaiting, Outbox, Specs int
 	// Held counts the steps that wait for their causes, or for their instance to begin.
 	Held int
 }
 
-// Stats counts the contents of the shard.
+// Stats returns how many instances, waiting steps and versions of specifications the shard holds.
 func (s *Shard) Stats() Stats {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -38,19 +39,21 @@ func (s *Shard) Stats() Stats {
 type StateCount struct {
 	Spec  SpecKey
 	State string
-	// Other is set for the sum of the states that a shard does not count one by one, because it has thousands. State is empty then.
+	// Other is set if the count is no single state's, but the sum of the states that a shard with thousands of states does not count one by
+	// one. State is empty then.
 	Other bool
 	// Of the Instances, OffModel counts those that have deviated from their model, and Overdue those that have missed a deadline or timed
 	// out and still lack the step.
 	Instances, OffModel, Overdue int
 	// Deviating counts the instances that are off their model or overdue, or have a forbidden step, a broken rule or a missed deadline.
 	Deviating int
-	// Heir is the successor version to which a lazy migration moves these finished instances with their next step, or 0.
+	// Heir is set if State is terminal and the version has a lazy migration: it is the number of the version to which each of the counted
+	// instances moves if it takes another step. Otherwise it is 0.
 	Heir uint64
 }
 
-// CountStates counts the instances of a namespace by version and state, in that order. An empty spec matches all. Its time does
-// not depend on the number of instances.
+// CountStates counts the instances of a namespace by version and state, sorted in that order. An empty spec matches all specifications. The
+// cost does not depend on the number of instances.
 func (s *Shard) CountStates(namespace, spec string) []StateCount {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -86,12 +89,13 @@ func (s *Shard) CountStates(namespace, spec string) []StateCount {
 	return list
 }
 
-// maxLegacyOverdue bounds the overdue instances that Shard.Doubts reads one by one. It has to read those in buckets from before
-// feature.Accounts, which do not say what is unchecked.
+// maxLegacyOverdue limits the work of counting the instances that are not fully checked (Shard.Doubts). The index does not say what is
+// unchecked in an instance that was stored before feature.Accounts. So the overdue ones among them are read one by one, up to this many.
 const maxLegacyOverdue = 1000
 
-// Doubts counts the instances of a namespace that are not fully checked, or whose timeout or missed deadline the ledger may lack. It groups
-// them by version, state and reason, in no order. An empty spec matches all. Its time does not grow with the number of instances.
+// Doubts counts the instances of a namespace that are not fully checked, or that have a timeout or a missed deadline which the shard's
+// counts of findings (its ledger) may lack. It groups them by version, state and reason, in no order. An empty spec matches all
+// specifications. The cost does not grow with the number of instances.
 func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 	counts := map[recordstore.BucketKey]int{}
 	q := instanceSearch{namespace: namespace, spec: spec, only: Only{Overdue: true}, onlyLegacyBuckets: true, order: byLastStep, limit: maxLegacyOverdue}
@@ -110,7 +114,8 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 			counts[recordstore.BucketKey{Spec: c.Spec, State: c.State, Flags: c.Flags & recordstore.HasUncheckedReasons, Unchecked: c.Unchecked}] += n
 		})
 		for c, n := range counts {
-			if n <= 0 || s.judge.Spec(c.Spec) == nil { // the version may be gone since its instances were read
+			// A version of a specification may have been dropped since its overdue instances were read above.
+			if n <= 0 || s.judge.Spec(c.Spec) == nil {
 				continue
 			}
 			version, d := s.judge.Spec(c.Spec), c.Unchecked
@@ -130,7 +135,8 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 	return list
 }
 
-// CountHeld returns how many held steps of a namespace may be meant for a specification.
+// CountHeld returns how many held steps of a namespace may be meant for the specification spec. A step whose instance has yet to begin need
+// not say for which specification it is.
 func (s *Shard) CountHeld(namespace, spec string) (n uint64) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -148,7 +154,8 @@ func (s *Shard) CountHeld(namespace, spec string) (n uint64) {
 	return n
 }
 
-// Unjudged returns how many steps of a namespace await a verdict, by specification, and how many wait for their causes.
+// Unjudged counts the steps of a namespace that have no verdict yet. pending has those that await the verdict of a learned model, by the
+// name of their specification. held counts those that wait for their causes, or for their instance to begin.
 func (s *Shard) Unjudged(namespace string) (pending map[string]uint64, held uint64) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -168,18 +175,21 @@ func (s *Shard) Unjudged(namespace string) (pending map[string]uint64, held uint
 	return pending, held
 }
 
-// Tallies returns how often each transition of a specification happened on the shard. If series is set, it adds the counts for each minute
-// of the last day and each hour of the last 30 days. These periods end at now, not at the last log entry, which may be old on a quiet
-// shard. first names the specification and the first version whose steps count (Catalog.FirstVersion). That matters if the specification
-// was deleted: a shard that has seen no newer version still has the counts from before.
+// Tallies returns how often each transition of a specification was taken on the shard. If series is set, it adds the counts for each minute
+// of the last day and each hour of the last 30 days. These periods end at the parameter now, and not at the last log entry, which may be
+// old on a quiet shard.
+//
+// The parameter first names the specification, and its oldest version whose steps count (Catalog.FirstVersion). That version matters if the
+// specification was deleted and introduced again: a shard that has seen no newer version still has the counts from before.
 func (s *Shard) Tallies(first SpecKey, series bool, now time.Time) []*statev1.Tally {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.judge.Tallies.List(judge.TalliedSpec(first), first.Version, series, max(s.machine.Now, now.UnixNano()))
 }
 
-// LastStep returns when the shard stored the newest step of a specification, in Unix nanoseconds, or 0. It reads replicated state. first
-// names the specification and its first version since it was last deleted, and versions lists all versions since then.
+// LastStep returns when the shard stored the newest step of a specification, in Unix nanoseconds, or 0. All replicas give the same answer
+// at the same log index. The parameter first names the specification and its first version since it was last deleted, and the parameter
+// versions lists all its versions since then.
 func (s *Shard) LastStep(first SpecKey, versions []uint64) (last int64) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -198,14 +208,15 @@ func (s *Shard) LastStep(first SpecKey, versions []uint64) (last int64) {
 	return last
 }
 
-// RuleView is a rule with its counts on one shard. The caller must not change the rule.
+// RuleView is a rule of one version of a specification, with one shard's counts of the rule's results. The caller must not change the rule.
 type RuleView struct {
 	Spec   SpecKey
 	Rule   *typesv1.Rule
 	Counts *typesv1.RuleCounts
 }
 
-// Rules lists the rules of the versions that the shard has, each with its counts. An empty namespace or name means all.
+// Rules lists the rules of the shard's versions of the specification name, each with the counts of its results on this shard. An empty
+// namespace or name means all.
 func (s *Shard) Rules(namespace, name string) (list []RuleView) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -224,8 +235,9 @@ func (s *Shard) Rules(namespace, name string) (list []RuleView) {
 	return list
 }
 
-// TakeActivity returns the counts of steps and timeouts since the last call, by specification, and resets them. They are for metrics: Apply
-// counts, but ApplyUnread does not. The zero key has the steps without an instance.
+// TakeActivity returns the counts of steps and timeouts since the last call, by specification, and resets them. They are for metrics, and
+// cover only the log entries whose results a caller on this node waits for (Apply, but not ApplyUnread), so that the counts of all nodes
+// add up. The zero key has the steps without an instance.
 func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
@@ -234,8 +246,9 @@ func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
 	return taken
 }
 
-// TakeRuleActivity returns the counts of each rule's results since the last call, and resets them. They are for metrics: Apply counts, but
-// ApplyUnread does not. The zero key has the sum for the rules beyond a limit on their number.
+// TakeRuleActivity returns the counts of each rule's results since the last call, and resets them. They are for metrics, and cover only the
+// log entries whose results a caller on this node waits for (Apply, but not ApplyUnread). Only a limited number of rules is counted one by
+// one; the zero key has the sum for the others.
 func (s *Shard) TakeRuleActivity() map[RuleName]*RuleActivity {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
@@ -244,9 +257,10 @@ func (s *Shard) TakeRuleActivity() map[RuleName]*RuleActivity {
 	return taken
 }
 
-// MissingSince returns the earliest event time of steps of a specification that may still be on their way, in Unix nanoseconds, or
-// math.MaxInt64 if nothing points to such steps. It goes by what happened in the period last before now, which may be up to 15 seconds: the
-// arrival of steps with old event times, and a new leader or a restore, before which no step could arrive.
+// MissingSince estimates from which event time on steps of a specification may still be on their way to the shard, so that findings from
+// then on have not settled. It returns Unix nanoseconds, or math.MaxInt64 if nothing points to such steps. There are two signs: steps with
+// old event times have just arrived, or the shard could take no steps until just now, because of a change of leader or a restore. The
+// parameter last, of up to 15 seconds, says how far back from now such a sign counts.
 func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int64 {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()

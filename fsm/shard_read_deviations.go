@@ -23,10 +23,10 @@ func (s *Shard) Deviations(namespace, spec string) []DeviationView {
 	return list
 }
 
-// SelectDeviations lists the distinct deviating transitions that sel selects, up to sel.Most of them, which bounds its memory. cut is set
-// if that limit has left out a wanted deviation.
+// SelectDeviations lists the distinct deviating transitions that sel selects. To bound the memory of the list, it returns at most sel.Most
+// of them. cut is set if that limit has left out a wanted deviation.
 func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, cut bool) {
-	// The explanations are made from copies, so that thousands of them do not delay Apply.
+	// The sentences that explain the deviations are built from copies, without the lock, so that thousands of them do not delay Apply.
 	copies, cut := s.copyDeviations(sel)
 	list = slices.Grow(list, len(copies))
 	for _, d := range copies {
@@ -42,41 +42,47 @@ func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, 
 // DeviationSelection says which deviations of a shard a reader wants, and how many at most. Its functions run under the shard's lock, so
 // they must call neither a shard nor the catalog.
 type DeviationSelection struct {
-	// Spec is empty for all specifications of the namespace.
+	// Namespace and Spec name the specification whose deviations are wanted. An empty Spec means all specifications of the namespace.
 	Namespace, Spec string
 	// Wants reports whether the reader wants the deviation of a version and a transition. If it is nil, the reader wants all.
 	Wants func(SpecKey, model.Transition) bool
-	// Most bounds the number of deviations. The worst are kept, then the most frequent, then the latest.
+	// Most is how many deviations the reader gets at most. If there are more, it gets those with the worst conformance, and among equals
+	// the most frequent, then the latest.
 	Most int
-	// LeftOut, if set, is called for each deviation that is not wanted, or that exceeds Most.
+	// LeftOut, if set, is called with the counts of each deviation that the reader does not get, because it does not want it, or because
+	// there are more deviations than it has asked for.
 	LeftOut func(DeviationCount)
-	// Unexplained saves the work of building explanations. A view then has an explanation only if one is stored.
+	// Unexplained saves the work of building the sentence that explains each deviation. A listed deviation then has an explanation only if
+	// the shard has stored one.
 	Unexplained bool
 }
 
-// DeviationCount has the counts of a deviation that a selection has left out, so that the reader can still count its steps as checked.
+// DeviationCount has the counts of a deviation that a reader's filter or limit (DeviationSelection) has left out of a list, so that the
+// reader can still count the deviation's steps as checked.
 type DeviationCount struct {
 	Spec       SpecKey
 	Transition model.Transition
-	// Steps counts the deviating steps and their consequences, the forbidden steps that they led to. LastStored is when the newest of them
-	// was stored, in Unix nanoseconds.
+	// Steps counts the steps that took the deviating transition, and the later steps that were forbidden only as their consequence.
+	// LastStored is when the newest of all these was stored, in Unix nanoseconds.
 	Steps      uint64
 	LastStored int64
-	// Course is a histogram of the steps over time.
+	// Course is a histogram of the deviation's steps over time.
 	Course ledger.Course
-	// Withdrawn counts the steps and consequences that this shard has withdrawn, and that another one has counted.
+	// Withdrawn counts the steps of the deviation, and their consequences, that this shard has withdrawn although another shard has counted
+	// them, as before a split. Readers subtract it from the sum of all shards.
 	Withdrawn uint64
-	// WhileLearning is set if steps of the deviation came while the model was learning. Verdict is then OK, unless further steps were
-	// judged since.
+	// WhileLearning is set if steps of the deviation came while the model was learning, so that only the run of their instance showed them
+	// to be forbidden. Verdict is then OK, unless further steps with the transition were judged since.
 	WhileLearning bool
 	Verdict       typesv1.Verdict
 }
 
-// selectedDeviation is a deviation that a selection has kept, with a copy of its version of the specification.
+// selectedDeviation is a deviation that a reader's filter has let pass, with a copy of its version of the specification, by which the
+// deviation can be explained without the shard's lock.
 type selectedDeviation struct {
 	*machine.DeviationStats
 	version *judge.SpecVersionState
-	// severity is higher for a worse conformance. It is set only for sorting.
+	// severity is higher for a deviation with a worse conformance. It is set only when there are too many deviations, to keep the worst.
 	severity int
 }
 
@@ -112,7 +118,8 @@ func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selectedDeviation
 	return kept, cut
 }
 
-// keepWorst sorts more than sel.Most deviations by severity, count and time, and returns the first sel.Most. It passes the rest to LeftOut.
+// keepWorst cuts a list of more than sel.Most deviations down to that many: those with the worst conformance, then the most frequent, then
+// the latest. It passes the counts of the others to the reader's callback sel.LeftOut.
 func (sel DeviationSelection) keepWorst(all []selectedDeviation) []selectedDeviation {
 	for i, d := range all {
 		all[i].severity = conformance.Severity(d.version.ConformanceOfDeviation(d.DeviationStats))
@@ -129,7 +136,7 @@ func (sel DeviationSelection) keepWorst(all []selectedDeviation) []selectedDevia
 	return all[:sel.Most]
 }
 
-// leaveOut passes the counts of a deviation to sel.LeftOut, if that is set.
+// leaveOut tells the reader the counts of a deviation that it does not get in its list, if it has set the callback sel.LeftOut.
 func (sel DeviationSelection) leaveOut(key SpecKey, d *machine.DeviationStats) {
 	if sel.LeftOut != nil {
 		sel.LeftOut(DeviationCount{
@@ -139,7 +146,8 @@ func (sel DeviationSelection) leaveOut(key SpecKey, d *machine.DeviationStats) {
 	}
 }
 
-// CountDeviations returns how many deviations and entries of the ledger the shard has in a namespace; an empty spec matches all.
+// CountDeviations returns the number of the shard's deviating transitions in a namespace, plus that of its counters for broken rules,
+// timeouts and the like (the entries of its ledger). An empty spec matches all specifications.
 func (s *Shard) CountDeviations(namespace, spec string) (n int) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -152,15 +160,16 @@ func (s *Shard) CountDeviations(namespace, spec string) (n int) {
 	return n
 }
 
-// OverflowView has the sum of a version's deviating steps that the shard does not list by transition, because the version had more than
-// MaxDeviations distinct deviations.
+// OverflowView has the sum of those deviating steps of a specification's version that a shard does not list by transition, because the
+// version had more distinct deviations than a shard keeps (MaxDeviations).
 type OverflowView struct {
 	Spec SpecKey
-	// Counts must not be changed.
+	// Counts has the numbers of the unlisted steps. It is shared with the shard, and must not be changed.
 	Counts *statev1.OverflowRecord
 }
 
-// Overflow lists the versions of a namespace that had more than MaxDeviations deviations; an empty spec matches all.
+// Overflow lists the versions of specifications in a namespace that had more distinct deviations than a shard keeps (MaxDeviations), each
+// with the sum of the deviating steps that are therefore not listed by transition. An empty spec matches all specifications.
 func (s *Shard) Overflow(namespace, spec string) (list []OverflowView) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -172,7 +181,8 @@ func (s *Shard) Overflow(namespace, spec string) (list []OverflowView) {
 	return list
 }
 
-// Unlisted returns how many deviating steps of a version the shard does not list by transition, because of the limit MaxDeviations.
+// Unlisted returns how many deviating steps of a specification's version the shard does not list by transition, because the version had
+// more distinct deviations than a shard keeps (MaxDeviations).
 func (s *Shard) Unlisted(key SpecKey) uint64 {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -182,9 +192,10 @@ func (s *Shard) Unlisted(key SpecKey) uint64 {
 	return 0
 }
 
-// Ledger returns the shard's counts in a namespace of all but deviating transitions: of broken rules, timeouts, lost steps and so on. If
-// spec is not empty, it returns those of that specification, and those of steps that may have been meant for any. The caller must not
-// change the entries. complete is false below feature.Ledger, where the shard does not count timeouts.
+// Ledger returns the shard's counters in a namespace for everything but deviating transitions: broken rules, timeouts, held steps that
+// could not be applied, and so on. If spec is not empty, it returns only the counters of that specification, and those of steps that may
+// have been meant for any. The caller must not change them. complete is false below feature.Ledger, where the shard does not count
+// timeouts.
 func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complete bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -204,8 +215,8 @@ func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complet
 	return append(entries, l.Of("", "")...), complete
 }
 
-// initialLedger builds the ledger (the counts of findings) for a shard from before feature.Ledger, as far as its remaining reports and the
-// counts of its rules tell.
+// initialLedger reconstructs the counters of findings (the ledger) for a shard from before feature.Ledger, which kept none. It goes by the
+// reports that the shard still has, and by the counts of its rules.
 func (s *Shard) initialLedger() ledger.Ledger {
 	l := ledger.New()
 	_ = s.judge.Reports.Each(func(r *statev1.ReportRecord) error { // Each fails only if this callback does
@@ -218,16 +229,17 @@ func (s *Shard) initialLedger() ledger.Ledger {
 	return l
 }
 
-// RefusingNamespaces returns the namespaces in which the shard has refused or lost a step, without those in except. Such a namespace need
-// not have any specification.
+// RefusingNamespaces returns the namespaces in which the shard has refused a step, or could not apply a held one. It leaves out the
+// namespaces that the parameter except lists. A returned namespace need not have any specification.
 func (s *Shard) RefusingNamespaces(except []string) []string {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.judge.Ledger.RefusingNamespaces(except)
 }
 
-// Reports lists up to limit reports after an id that pass a filter. A report is the record of one event, such as a finding. One call
-// examines a bounded number of reports, so the page may be short or empty although More is set.
+// Reports returns a page of the shard's feed of events, such as findings: up to limit reports that pass the filter, and whose ids are
+// greater than the parameter after. One call examines a bounded number of reports, so the page may be short or empty although it says that
+// there are more.
 func (s *Shard) Reports(after uint64, filter ReportFilter, limit int) ReportPage {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -241,7 +253,8 @@ func (s *Shard) LastReport() uint64 {
 	return s.judge.Reports.Last()
 }
 
-// LostReports returns the id of the newest report about a finding that the shard has dropped, or 0.
+// LostReports returns the id of the newest report about a finding that the shard no longer has, since it keeps only so many reports. It
+// returns 0 if the shard still has all.
 func (s *Shard) LostReports() uint64 {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -249,8 +262,8 @@ func (s *Shard) LostReports() uint64 {
 	return max(n.Lost, n.LostTimeouts)
 }
 
-// Outcome returns the outcome of the step that a report of a deviation or of a run violation is about, and its
-// judgement in words. For other reports it returns nothing.
+// Outcome returns the verdict, as users see it, of the step that a report of a deviation or of a run violation is about, and the step's
+// judgement with a sentence that explains it. For other reports both results are empty.
 func (s *Shard) Outcome(r *statev1.ReportRecord) (Outcome, *typesv1.Judgement) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -282,8 +295,8 @@ func (s *Shard) Finding(r *statev1.ReportRecord) *typesv1.Finding {
 	return set.Explain(r.GetFinding(), r.GetStep().GetKey().GetId())
 }
 
-// RunViolation converts a report's record of a run that violates the version key into the message for clients, with its explanation. It
-// returns nil for nil.
+// RunViolation converts rec, the stored proof that the run of an instance violates its specification, into the message for clients, with a
+// sentence that explains it. key names the version of the specification. It returns nil if rec is nil.
 func (s *Shard) RunViolation(key SpecKey, rec *statev1.RunViolationRecord) *typesv1.RunViolation {
 	if rec == nil {
 		return nil

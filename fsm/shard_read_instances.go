@@ -28,8 +28,9 @@ func (s *Shard) InstanceAt(key Key) (v *InstanceView, index uint64, ok bool) {
 	return s.InstanceWith(key, allSteps)
 }
 
-// InstanceWith returns a view of the live instance of an identifier that has only the chosen steps, or none if steps is nil, and the
-// applied index. It reads no other steps from the store, and the caller must not ask the view for them. RowStory works unless steps is nil.
+// InstanceWith returns a view of the live instance of an identifier, and the index of the last log entry that it reflects. The parameter
+// steps chooses the steps that the caller needs, and nil means none. The others may stay unread in the store, so the caller must not ask
+// the view for them. The view can tell how the instance's database rows have changed (InstanceView.RowStory) unless steps is nil.
 func (s *Shard) InstanceWith(key Key, steps StepChoice) (v *InstanceView, index uint64, ok bool) {
 	s.withReadLock(func() {
 		index = s.machine.Index
@@ -49,8 +50,8 @@ type StepChoice func(first, last uint64) (from, through uint64)
 // allSteps is the StepChoice of a reader that needs the whole history.
 func allSteps(first, last uint64) (from, through uint64) { return first, last }
 
-// Answer returns the response to a stored step again, with the verdict that the step has now. It returns false unless the step is in the
-// history of a live instance.
+// Answer rebuilds the response that the sender of a stored step got, with the verdict that the step has now. It returns false unless the
+// step is in the history of a live instance.
 func (s *Shard) Answer(ref StepRef) (*StepResult, bool) {
 	defer recordstore.EndAtFailedRead()
 	s.machine.Mu.RLock()
@@ -78,26 +79,28 @@ func (s *Shard) List(namespace, spec, state, after string, limit int) (list []*I
 }
 
 // Scan returns a page of a namespace's instances in the order of their ids, each with whether it has finished, for a caller that filters
-// them itself. It pages like List: it returns up to limit instances after an id, and may stop early with more set.
+// them itself. The page has up to limit instances whose ids are greater than the parameter after, and may be short. If more is set, the
+// caller passes last as after for the next page.
 func (s *Shard) Scan(namespace, spec, state, after string, limit int) (list []Candidate, last string, more bool) {
 	return s.Search(namespace, spec, state, after, Only{}, limit)
 }
 
-// Later returns a page of the instances whose last step or, if created is set, whose creation is later than floor. They come in the order
-// of their ids, and are paged as by List.
+// Later returns a page of the instances whose last step or, if created is set, whose creation is later than the time floor. The page has up
+// to limit instances in the order of their ids, and may be short. If more is set, the caller passes last as after for the next page.
 func (s *Shard) Later(namespace, spec, state, after string, created bool, floor time.Time, limit int) (list []Candidate, last string, more bool) {
 	return s.Search(namespace, spec, state, after, Only{Since: floor, Created: created}, limit)
 }
 
-// Search returns a page of a namespace's instances that pass the filter only. They come in the order of their ids, and are paged as by
-// List.
+// Search returns a page of a namespace's instances that pass a filter, the parameter only. The page has up to limit instances in the order
+// of their ids, and may be short. If more is set, the caller passes last as after for the next page.
 func (s *Shard) Search(namespace, spec, state, after string, only Only, limit int) (list []Candidate, last string, more bool) {
 	list, end, more := s.candidates(instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byID, after: recordstore.ListCursor{ID: after}, limit: limit})
 	return list, end.ID, more
 }
 
-// Latest returns a page of a namespace's instances that pass the filter only, the most recent last step first or, with only.Created, the
-// newest instance first. Instances of the same time are in the order of their ids. If more is set, the next page begins after last.
+// Latest returns a page of a namespace's instances that pass a filter, the parameter only. The instance with the most recent step comes
+// first or, if only.Created is set, the newest instance. Instances of the same time are in the order of their ids. If more is set, the
+// caller passes last as after for the next page.
 func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, limit int) (list []Candidate, last Place, more bool) {
 	q := instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byLastStep, after: recordstore.ListCursor{At: after.At.UnixNano(), ID: after.ID}, limit: limit}
 	if only.Created {
@@ -116,14 +119,15 @@ type Place struct {
 	ID string
 }
 
-// Only is a filter for a search of instances. An instance must meet all conditions that are set. The search skips the others at almost no
-// cost.
+// Only is a filter for a search of instances. An instance must meet all conditions that are set. The search skips the instances that do not
+// at almost no cost.
 type Only struct {
 	// OffModel selects the instances that have deviated from their model.
 	OffModel bool
 	// Overdue selects the instances that wait for a step whose deadline has passed, by a rule or by a timeout.
 	Overdue bool
-	// Findings selects the instances that have a forbidden step, or a broken or an overdue rule. Others that deviate may come too.
+	// Findings selects the instances that have a forbidden step, or a broken or an overdue rule. It is not exact: instances that deviate in
+	// other ways may be selected too.
 	Findings bool
 	// Since selects the instances whose last step or, if Created is set, whose creation is later than this time. Zero selects all.
 	Since   time.Time
@@ -132,14 +136,15 @@ type Only struct {
 	Until time.Time
 	// Unfinished selects the instances that are not in a terminal state (Candidate.Terminal is false).
 	Unfinished bool
-	// WithoutSteps leaves long histories unread. The caller must not ask the views for steps.
+	// WithoutSteps makes the search cheaper, since it does not read long histories from the store. The caller must then not ask the found
+	// instances for their steps.
 	WithoutSteps bool
-	// Sieve is a filter on metadata for Spex's own use, or nil. The instances that fail its tests count against the limit, and are recorded
-	// in it instead of returned.
+	// Sieve is a filter on the metadata of instances, for Spex's own use, or nil. An instance that it rules out is recorded in the Sieve
+	// and not returned, but still counts against the limit on the instances of a page.
 	Sieve *sieve.Sieve
 }
 
-// steps returns which steps the views of a search need: all, or nil for none.
+// steps returns which steps a search with this filter must read for each instance that it finds: all, or nil for none.
 func (o Only) steps() StepChoice {
 	if o.WithoutSteps {
 		return nil
@@ -150,15 +155,18 @@ func (o Only) steps() StepChoice {
 // Candidate is an instance that a search has found, and that the caller may filter further, for example by a user's expression.
 type Candidate struct {
 	*InstanceView
-	// Terminal is set when the instance has finished, or may have. A state that the specification can leave is never terminal.
+	// Terminal is set if the instance has finished, or may have: its learned model ends in the instance's state, and the specification does
+	// not say otherwise. A state that the specification can leave is never terminal.
 	Terminal bool
 }
 
-// viewBytes is the memory that a view holds, in bytes. The alias lets InstanceView embed sieve.Weight without gaining an exported field.
+// viewBytes is the memory that a reader's view of an instance holds, in bytes, by which a page of a search is kept small. The alias lets
+// InstanceView embed sieve.Weight without gaining an exported field.
 type viewBytes = sieve.Weight
 
-// candidates runs a search, and returns views of the instances that pass its sieve, if it has one. It ends the page early once the views
-// take too much memory, or the sieve is full. If more is set, the next page begins after last. It takes the read lock.
+// candidates runs a search for instances, and returns views of those that also pass its filter on metadata (Only.Sieve), if it has one. It
+// ends the page early once the views take too much memory, or as many instances have passed as that filter allows. If more is set, the next
+// page begins after the cursor last. It takes the read lock.
 func (s *Shard) candidates(q instanceSearch) (list []Candidate, last recordstore.ListCursor, more bool) {
 	if by := q.only.Sieve; by != nil && by.ID != "" {
 		return s.appendCandidate(nil, Key{Namespace: q.namespace, ID: by.ID}, q.only.steps()), recordstore.ListCursor{}, false
@@ -207,8 +215,9 @@ func (s *Shard) candidate(r *judge.InstanceRecord, steps StepChoice) Candidate {
 	return Candidate{v, s.judge.TerminalStatusOf(s.judge.Spec(r.Spec), r.Live.State) >= judge.UnconfirmedEnd}
 }
 
-// viewOf returns the view of a record's live instance, without its deadlines (addDeadlinesToView). The caller holds the lock, and must call
-// readViewSteps before the view of a long record is used without it.
+// viewOf returns a reader's view of the live instance in r, still without the times of its timeout and its pruning (addDeadlinesToView).
+// The caller holds the lock. If r is a long record, the view reads its steps from the store on demand, so the caller must load the needed
+// ones (readViewSteps) before it releases the lock.
 func (s *Shard) viewOf(r *judge.InstanceRecord) *InstanceView {
 	in := r.Live
 	v := &InstanceView{
@@ -237,7 +246,8 @@ func (s *Shard) viewOf(r *judge.InstanceRecord) *InstanceView {
 	return v
 }
 
-// addDeadlinesToView sets Deadline, TimedOut and PruneAt in v, the view of the live instance in, and returns v.
+// addDeadlinesToView adds to v, a reader's view of a live instance, when the instance times out, whether it has, and when it will be
+// pruned. It returns v.
 func addDeadlinesToView(j *judge.Judge, v *InstanceView, in *judge.Instance) *InstanceView {
 	version := j.Spec(in.Spec)
 	v.TimedOut = in.TimedOut == in.Latest()
@@ -259,8 +269,8 @@ func addDeadlinesToView(j *judge.Judge, v *InstanceView, in *judge.Instance) *In
 	return v
 }
 
-// readViewSteps reads the segments of a long record that its view v needs for the chosen steps. steps may be nil. Afterwards the view reads
-// no more segments, since it is used without the lock.
+// readViewSteps loads from the store those segments of a long record r that a reader's view v of its instance needs. The parameter steps
+// chooses the steps, and nil means none. Afterwards the view reads no more segments, since it is used without the lock.
 func readViewSteps(rs *recordstore.RecordCache, v *InstanceView, r *judge.InstanceRecord, steps StepChoice) {
 	if !recordstore.HasSegments(r) {
 		return
@@ -275,7 +285,8 @@ func readViewSteps(rs *recordstore.RecordCache, v *InstanceView, r *judge.Instan
 		}
 		for seq := from; seq <= through && !needsAll; seq++ {
 			version, run := v.versionSpans.At(seq, v.version, v.run)
-			version.ConformanceAt(h, run, seq) // reads the step, and the earlier ones on which its outcome depends
+			// The call is made only to load segments: those of the step, and of the earlier steps on which its verdict depends.
+			version.ConformanceAt(h, run, seq)
 		}
 	}
 	v.history = *h
@@ -317,10 +328,9 @@ func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
 	return slices.DeleteFunc(slices.Clone(rec.Lost), func(l *statev1.LostStepRecord) bool { return !machine.SpecScope(l.GetSpecs()).Within(specs) })
 }
 
-// Uninitialised lists up to limit identifiers of a namespace that no instance uses, and whose first held step arrived
-// before the given time. The parameters after and through are the bounds of the list: each identifier is greater than
-// after and, unless through is empty, not greater than through. Each view has only the key, the held steps, and the
-// arrival of the first held step as CreatedAt and UpdatedAt.
+// Uninitialised lists up to limit identifiers of a namespace that have held steps but no instance, and whose first held step arrived before
+// the given time. Each id is greater than the parameter after and, unless the parameter through is empty, not greater than that. Each view
+// has only the key, the held steps, the conformance pending, and the arrival of the first held step as CreatedAt and UpdatedAt.
 func (s *Shard) Uninitialised(namespace, after, through string, before time.Time, limit int) (list []*InstanceView) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -341,12 +351,13 @@ func (s *Shard) Uninitialised(namespace, after, through string, before time.Time
 }
 
 // Waiting returns the instances of a namespace whose first held step arrived before the given time, in the order of their ids. Each id is
-// greater than after and, unless through is empty, not greater than through. It looks at up to limit identifiers, and at fewer if their
-// instances are large. If more are left, cut is the last id that it has looked at.
+// greater than the parameter after and, unless the parameter through is empty, not greater than that. It looks at up to limit identifiers,
+// and at fewer if their instances are large. If more are left, cut is the last id that it has looked at.
 func (s *Shard) Waiting(namespace, after, through string, before time.Time, limit int) (list []Candidate, cut string) {
 	keys, more := s.waitingKeys(namespace, after, through, before, limit)
 	bytes := 0
-	for i, key := range keys { // each may be a read of the store, so Apply gets its turns between them
+	// Each instance may need a read of the store, so the lock is taken anew for each, and Apply can run in between.
+	for i, key := range keys {
 		if bytes >= sieve.MaxBytes {
 			return list, keys[i-1].ID
 		}
@@ -362,8 +373,8 @@ func (s *Shard) Waiting(namespace, after, through string, before time.Time, limi
 	return list, cut
 }
 
-// waitingKeys returns up to limit identifiers whose first held step arrived before the given time, and whether there are more. Their ids
-// are greater than after and, unless through is empty, not greater than through. It takes the read lock.
+// waitingKeys returns up to limit identifiers whose first held step arrived before the given time, and whether there are more. Each id is
+// greater than the parameter after and, unless the parameter through is empty, not greater than that. It takes the read lock.
 func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, limit int) (keys []Key, more bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()

@@ -18,19 +18,21 @@ import (
 // requestIDRetention says for how long a shard remembers request ids, and what it knows about those that it has forgotten. It follows the
 // settings of the cluster. "What is forgotten" in doc.go has the reasons.
 //
-// Whatever the settings were in the past, a forgotten id that carries a time must not pass for a new one. Suppose that the window is an
-// hour, and that at 11:00 the shard drops the tombstone of an order whose last request was at 10:00. forgottenThrough becomes 10:00. If the
-// window is then raised to a day, a retry from 09:59 is within it, but the shard still knows that it may have forgotten that request.
+// Whatever the settings were in the past, a forgotten id that carries a time must not pass for a new one. Suppose that ids are remembered
+// for an hour, and that at 11:00 the shard drops the tombstone of an order whose last request was at 10:00. It records that it has
+// forgotten requests through 10:00. If the setting is then raised to a day, a retry from 09:59 is young enough to be remembered, but the
+// shard still knows that it may have forgotten that request.
 type requestIDRetention struct {
-	// window is how long requests are remembered; 0 means the default.
+	// window is for how long the shard remembers request ids, and keeps tombstones; 0 means the default.
 	window time.Duration
 	// tombstones is how many tombstones the shard keeps; 0 means the default.
 	tombstones uint64
-	// forgottenThrough is the newest time, in Unix nanoseconds, of requests that the shard has forgotten with their tombstones. Before
-	// feature.ResetTime it only counts those that are within the window: the window has grown since, or there were too many tombstones.
+	// forgottenThrough is the time of the newest request that the shard has forgotten by dropping its tombstone, in Unix nanoseconds. An
+	// unknown request id from no later than that may be a retry. Below feature.ResetTime, a dropped tombstone moves this time only if it
+	// goes early, because there are too many; a change of the settings moves it over all requests that have expired by then.
 	forgottenThrough int64
-	// droppedWindows says, from feature.OldRequests on, which identifiers the most recently forgotten requests belonged to, so that an old
-	// id of another identifier need not be refused.
+	// droppedWindows says, from feature.OldRequests on, for which identifiers the shard has most recently forgotten request ids, by
+	// dropping a tombstone or by an erasure. An old request id for any other identifier then need not be refused as a possible retry.
 	droppedWindows oldids.DroppedWindows
 }
 
@@ -57,15 +59,15 @@ func (r *requestIDRetention) mayHaveExpired(ms, now int64) bool {
 	return r.forgottenThrough > 0 && ms <= r.forgottenThrough/milli || now/milli-ms >= r.requestWindow().Milliseconds()
 }
 
-// forgetOutside counts every request as forgotten that is older than the window at the time now. It is for a state from before
-// feature.ResetTime, which may not have recorded which requests it forgot.
+// forgetOutside assumes that the shard has forgotten every request that is too old to be remembered at the time now. It is for a state from
+// before feature.ResetTime, which may not have recorded which requests it forgot.
 func (r *requestIDRetention) forgetOutside(now int64) {
 	r.forgottenThrough = max(r.forgottenThrough, now-int64(r.requestWindow()))
 }
 
-// applyRetention takes over the cluster's settings for reports, request ids and tombstones. If the request window becomes shorter, the
-// shard forgets the requests outside it while it applies the next entries. If the window becomes longer, the shard cannot remember
-// forgotten requests again, and continues to refuse them.
+// applyRetention takes over the cluster's settings for how many reports and tombstones a shard keeps, and for how long it remembers request
+// ids. If that time becomes shorter, the shard forgets the older requests while it applies the next log entries. If it becomes longer,
+// forgotten requests do not come back, and the shard continues to refuse their retries.
 func (s *Shard) applyRetention(c *statev1.SetRetention) Result {
 	set := Settings{ReportRetention: c.GetReports(), RequestWindow: time.Duration(c.GetRequestWindowNanos()), Tombstones: c.GetTombstones()}
 	if err := set.Check(); err != nil {
@@ -79,8 +81,8 @@ func (s *Shard) applyRetention(c *statev1.SetRetention) Result {
 	return Result{}
 }
 
-// Retention returns the settings that the shard has taken over from the cluster: how long it keeps reports and request ids, and how many
-// tombstones. As in the command that set them, 0 stands for the default.
+// Retention returns the settings that the shard has taken over from the cluster: how many reports and tombstones it keeps, and for how long
+// it remembers request ids. A value of 0 stands for the default.
 func (s *Shard) Retention() Settings {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -99,9 +101,10 @@ func (s *Shard) rememberRequest(w *requests.Window, e requests.Request) {
 	w.Add(e, s.machine.Now, s.retention.requestWindow(), s.machine.Level >= feature.FastClocks)
 }
 
-// bodyHashes returns the hashes by which a retry is told from another request with the same id. hash computes one for a given event time.
-// From feature.Causes on, a retry may have another event time, since another replica of a program may repeat a report with the time of its
-// own clock. The result then has one hash without the time, and one with it, as earlier levels stored it.
+// bodyHashes returns the hashes of a request's contents, by which a retry is told from another request with the same id. The function hash
+// computes one, given the event time in decimal, or "0" for none. From feature.Causes on, a retry may have another event time, since
+// another replica of a program may send the same step with the time of its own clock. The result then has one hash without the time, and
+// one with it, as earlier levels stored it.
 func (s *Shard) bodyHashes(eventTime int64, hash func(time string) uint64) requests.Body {
 	b := requests.Body{Timed: hash(strconv.FormatInt(eventTime, 10))}
 	if b.Hash = b.Timed; eventTime != 0 && s.machine.Level >= feature.Causes {
@@ -110,14 +113,15 @@ func (s *Shard) bodyHashes(eventTime int64, hash func(time string) uint64) reque
 	return b
 }
 
-// stepBody returns the hashes of what a retry of a step must repeat.
+// stepBody returns the hashes of a step's contents. A request with the same id counts as a retry only if they match.
 func (s *Shard) stepBody(c *statev1.Step) requests.Body {
 	return s.bodyHashes(c.GetEventTime(), func(time string) uint64 { return stepHash(c, time) })
 }
 
-// initBody returns the hashes of what a retry of an InitInstance must repeat.
+// initBody returns the hashes of the contents of a request that begins an instance. A request with the same id counts as a retry only if
+// they match.
 func (s *Shard) initBody(c *statev1.InitInstance) requests.Body {
-	// The version is left out: the node that receives the request fills it in, and a retry may get a newer one.
+	// The hash leaves out the specification's version: the node that receives the request fills it in, and a retry may get a newer one.
 	return s.bodyHashes(c.GetEventTime(), func(time string) uint64 {
 		fields := []string{c.GetSpec(), c.GetInitialState(), time}
 		for _, k := range slices.Sorted(maps.Keys(c.GetMeta())) {
@@ -138,9 +142,9 @@ func stepHash(c *statev1.Step, time string) uint64 {
 	return requests.HashOf(requests.Step, c.GetAction(), c.GetToState(), time)
 }
 
-// observationHash returns the hash of an observation that says more than an action and a state: it names an old state, or has a mode such
-// as snapshot or resync. differs is false for any other step, which is hashed like a plain one. The position is left out, since a producer
-// may have written one event twice.
+// observationHash returns the hash by which the retry of an observation is recognised, if the observation says more than an action and a
+// state: it names an old state, or has a mode such as snapshot or resync. differs is false for any other step, which is hashed like a plain
+// one. The hash leaves out the position in the source, since a producer may have written one event twice.
 func observationHash(c *statev1.Step, time string) (hash uint64, differs bool) {
 	o := c.GetObservation()
 	if o.GetFromState() == "" && o.GetMode() < statev1.Observation_MODE_BEGINS {
@@ -150,9 +154,9 @@ func observationHash(c *statev1.Step, time string) (hash uint64, differs bool) {
 	return requests.HashOf(requests.Observe, c.GetAction(), c.GetToState(), time, c.GetData(), o.GetFromState(), strconv.Itoa(int(mode))), true
 }
 
-// PutBehind changes the command step so that it fails unless the command before has stored the step right before it. If both have positions
-// in a source, it fails unless the position of before was read. This keeps the steps of a batch in order. level is the feature level of the
-// cluster, at least LevelBehind.
+// PutBehind keeps two consecutive steps of a batch in order. It changes the later command, the parameter step, so that it fails unless the
+// earlier command, the parameter before, has stored the last step of the instance. If both have positions in a source, the later one fails
+// unless the position of the earlier one was read. level is the feature level of the cluster, at least LevelBehind.
 func PutBehind(step, before *statev1.Step, level uint32) {
 	if p := dedupePosition(before.GetObservation()); p != nil {
 		step.Observation.Behind = p
@@ -180,14 +184,16 @@ func (s *Shard) mayHaveForgottenID(key Key, rec *judge.InstanceRecord, id string
 		return true
 	}
 	at, dropped := ms*int64(time.Millisecond), &s.retention.droppedWindows
-	if in := rec.Instance(); in != nil && in.CreatedAt < at { // no window of the identifier was dropped since
+	// Since the live instance began, no tombstone of its identifier can have been dropped. So a request id from after that is new.
+	if in := rec.Instance(); in != nil && in.CreatedAt < at {
 		return false
 	}
 	return at <= dropped.Through || dropped.Lists(droppedWindowHash(key), groupOf(key), at)
 }
 
-// hasSubstituteID reports whether the request window of r has the request id under its substitute id. The Go client sends a request again
-// under that id after an earlier feature level has refused it for its age. r may be nil.
+// hasSubstituteID reports whether the request window of r has the substitute of a request id: a second id that is derived from the first.
+// The Go client sends a request again under the substitute after an earlier feature level has refused the first id for its age. r may be
+// nil.
 func hasSubstituteID(r *judge.InstanceRecord, id string) bool {
 	if r == nil {
 		return false
@@ -196,8 +202,8 @@ func hasSubstituteID(r *judge.InstanceRecord, id string) bool {
 	return found
 }
 
-// expireTombstones removes the tombstones that are too old or too many, at the start of an entry with so many commands. It removes a
-// bounded number, so that no entry takes long, but more than the entry can create, so that no backlog remains.
+// expireTombstones removes the tombstones that are too old or too many, at the start of a log entry with the given number of commands. It
+// removes a bounded number, so that no entry takes long, but more than the entry can create, so that no backlog remains.
 //
 // The queue of tombstones may also have obsolete items, whose identifier was deleted again or has an instance again. These do not count
 // towards the bound, because a replica that was restored from a snapshot does not have them.
@@ -213,8 +219,8 @@ func (s *Shard) expireTombstones(commands int) {
 			continue
 		}
 		if r.Incarnation >= s.nextIncarnation() {
-			// One entry has begun several instances with the identifier. The tombstone stays until the log index
-			// is above its incarnation: otherwise the next instance could get the same incarnation.
+			// A tombstone can have so high an incarnation if one log entry has begun several instances with its identifier. It stays until
+			// the log index is above its incarnation: otherwise the next instance could get the same incarnation.
 			return
 		}
 		s.records.RemoveExpiry(e)
@@ -234,8 +240,9 @@ func (s *Shard) expireTombstones(commands int) {
 	}
 }
 
-// nextExpiredTombstone returns a tombstone that the shard may remove now; ok is false if there is none. One with a local position, or with
-// request ids that carry no time, is never removed early, since nothing else would recognise their retries.
+// nextExpiredTombstone returns a tombstone that the shard may remove now, because it is too old or the shard has too many; ok is false if
+// there is none. A tombstone with a local position, or with request ids that carry no time, goes only for its age, since nothing else would
+// recognise retries of its requests.
 func (s *Shard) nextExpiredTombstone() (e recordstore.TombstoneExpiry, ok bool) {
 	if e, ok = s.records.FirstExpiry(false); ok && (s.isOutsideWindow(e) || s.mustExpireEarly(e)) {
 		return e, true
@@ -244,22 +251,22 @@ func (s *Shard) nextExpiredTombstone() (e recordstore.TombstoneExpiry, ok bool) 
 	return e, ok && s.isOutsideWindow(e)
 }
 
-// isOutsideWindow reports whether a tombstone is older than the request window, so that the shard no longer needs the requests that it
-// remembers. If the id of such a request carries a time, the shard would refuse a retry as forgotten (recordstore.LastRequestTime allows
-// for fast clocks). If the id carries no time, the request is at least as old as the request window.
+// isOutsideWindow reports whether a tombstone is older than the time for which the shard remembers request ids, so that it is no longer
+// needed. If the id of one of its requests carries a time, a retry is from then on refused as forgotten, even if the client's clock was
+// fast (recordstore.LastRequestTime). If the id carries no time, the request has been remembered for as long as was promised.
 func (s *Shard) isOutsideWindow(e recordstore.TombstoneExpiry) bool {
 	return e.At+int64(s.retention.requestWindow()) <= s.machine.Now
 }
 
-// mustExpireEarly reports whether the shard must remove a tombstone early because it has too many. It spares tombstones younger than
-// MinRequestWindow: a request that is still on its way could need them.
+// mustExpireEarly reports whether the shard must remove a tombstone before its time because it has too many. It spares tombstones of the
+// last minutes (MinRequestWindow): a request that is still on its way could need them.
 func (s *Shard) mustExpireEarly(e recordstore.TombstoneExpiry) bool {
 	return s.records.Len()-s.liveCount > s.retention.maxTombstones() && e.At+int64(MinRequestWindow) <= s.machine.Now
 }
 
-// newestIDBeforeReset returns the highest time, in Unix nanoseconds, in the request ids of an identifier if a restore has set the time of
-// the log back, and 0 otherwise. The clocks of programs may have been as far ahead as the log was, which is more than
-// recordstore.MaxFastClock allows for. The shard must remember such ids until it refuses them for their age.
+// newestIDBeforeReset returns the highest time in the request ids of an identifier, in Unix nanoseconds, if a restore has set the time of
+// the Raft log back, and 0 otherwise. The clocks of programs may have been as far ahead as the log was, which can be more than the day that
+// tombstones allow for fast clocks (recordstore.MaxFastClock). The shard must remember such ids until it refuses them for their age.
 func (s *Shard) newestIDBeforeReset(r *judge.InstanceRecord) int64 {
 	from := min(s.restore.State.GetSetBackFrom(), machine.MaxTime)
 	if from == 0 {
@@ -275,14 +282,16 @@ func (s *Shard) rememberExpiredIDs(r *judge.InstanceRecord) {
 		return
 	}
 	newest := recordstore.LastRequestTime(r)
-	if !r.Positions.AnyLocal() { // a local position also stands for requests that the window never held
+	// A local position also recognises retries of requests whose ids the request window never held, so these ids are no bound then.
+	if !r.Positions.AnyLocal() {
 		newest = min(newest, r.NewestIDTime())
 	}
 	s.retention.droppedWindows.Add(droppedWindowHash(r.Key), newest, s.machine.Now)
 }
 
-// rememberErasedIDs records the newest time in the request ids that an erasure is about to remove, those of held steps included, so that a
-// late retry is refused. In place of a hash of the identifier it keeps only its group, one of 4,096. rec may be nil.
+// rememberErasedIDs records the newest time in the request ids that the erasure of an identifier is about to remove, those of held steps
+// included, so that a late retry is refused. So that nothing points to the erased identifier, the time is kept for a whole group of
+// identifiers, one of 4,096. rec is the identifier's record, and may be nil.
 func (s *Shard) rememberErasedIDs(key Key, rec *judge.InstanceRecord) {
 	if s.machine.Level < feature.OldRequests {
 		return
@@ -302,13 +311,14 @@ func (s *Shard) rememberErasedIDs(key Key, rec *judge.InstanceRecord) {
 	s.retention.droppedWindows.Add(groupOf(key), max(newest, beforeReset), s.machine.Now)
 }
 
-// droppedWindowHash returns the hash of an identifier under which oldids.DroppedWindows lists its dropped request window.
+// droppedWindowHash returns the hash by which the shard remembers that it has dropped the request ids of an identifier together with its
+// tombstone (oldids.DroppedWindows).
 func droppedWindowHash(key Key) uint32 {
 	return uint32(requests.HashOf(requests.Delete, key.Namespace, key.ID))
 }
 
-// assumeForgotten assumes, for all identifiers, that every request is forgotten which the shard may have forgotten by the time at. It is
-// for the state of an earlier feature level or of a backup, which does not say whose requests these were.
+// assumeForgotten makes the shard refuse, for every identifier, the unknown request ids that it may have forgotten by the time in the
+// parameter at. It is for the state of an earlier feature level or of a backup, which does not say whose requests were forgotten.
 func (s *Shard) assumeForgotten(at int64) {
 	r := &s.retention
 	r.droppedWindows.Through = max(r.droppedWindows.Through, r.forgottenThrough, at-int64(r.requestWindow()))

@@ -21,14 +21,14 @@ import (
 // verdict as it is by then.
 type StepResult struct {
 	Ref StepRef
-	// From, Action and State are the step's transition. From is empty for an initialisation. It is also empty for a duplicate if neither
-	// the history nor the request window has the step any longer.
+	// From, Action and State are the step's transition. From is empty for the beginning of an instance. It is also empty in the response to
+	// a retry if neither the history nor the request window has the step any longer.
 	From, Action, State string
 	Outcome
-	// Verdict says how the step compares with the model. The Conformance of the Outcome is the verdict that users see.
+	// Verdict says how the step compares with the model of its specification. Users see the embedded field Conformance instead.
 	Verdict typesv1.Verdict
-	// Effect is what the request did. With EFFECT_UNCHANGED and all higher values it stored no step, and Ref is the last step of the
-	// instance, if any.
+	// Effect says what the request did to its instance, such as adding a step or changing nothing. With EFFECT_UNCHANGED and all higher
+	// values it stored no step, and Ref names the last step of the instance, if any.
 	Effect typesv1.Effect
 	// Judgement has the reason for the verdict of a deviating step. It may be nil.
 	Judgement *typesv1.Judgement
@@ -37,7 +37,7 @@ type StepResult struct {
 	Rejected bool
 	// Allowed is set when the model did not know the step, but the specification allows it.
 	Allowed bool
-	// Duplicate is set when an earlier request stored the step.
+	// Duplicate is set in the response to a retry: the step was stored by an earlier request, and not again.
 	Duplicate bool
 	// OffModel is set if this or another step of the instance has deviated from the model.
 	OffModel bool
@@ -46,25 +46,27 @@ type StepResult struct {
 	// RunViolation is set for the step at which the shard found that the run of the instance violates the
 	// specification, and for all later steps.
 	RunViolation *typesv1.RunViolation
-	// Context describes the instance of a step that deviates or proves a violation.
+	// Context has the metadata and the last steps of the instance, for the person who reviews a deviation. It is set only for a step that
+	// deviates, or that proves a violation by the instance's run.
 	Context *StepContext
 	// Spec is the version of the specification that has judged the step. It is zero if the shard no longer knows that.
 	Spec SpecKey
-	// ModelVersion is the version of the model that the shard had when it answered.
+	// ModelVersion numbers the changes of the model of the step's specification. It is the number that the shard had when it answered.
 	ModelVersion uint64
-	// Held is set while the step waits for its causes or its instance. Ref has no sequence number then.
+	// Held describes the step if it was held, to wait for its causes or for its instance to begin. Ref has no sequence number then.
 	Held *HeldView
-	// Reading tells spex ingest what the shard has noticed about the source's record: that it was read with another mapping, or what a
-	// re-ingest did with the instance. It is nil if there is nothing to tell.
+	// Reading tells spex ingest what the shard has noticed about the source's record from which the step came: that the record was read
+	// before with another mapping, or what a re-ingest did with its instance. It is nil if there is nothing to tell.
 	Reading *typesv1.ReadingResult
 	// Late is set if the step arrived after one that happened later. Revisable is set if the step is forbidden, and a late step may still
 	// withdraw that finding.
 	Late, Revisable bool
-	// released and withdrawn are what the methods Released and Withdrawn return. They are pointers so that results can be compared with ==.
+	// released has the held steps that were applied because this step arrived, and withdrawn the sequence numbers of the steps that have
+	// lost a finding because of it. They are pointers so that results can be compared with ==.
 	released  *[]StepRef
 	withdrawn *[]uint64
-	// Index is the log index of the entry that applied the request. It names the present entry if the request window lacks the
-	// request.
+	// Index is the index of the log entry that first applied the request. If the request window no longer has the request, it is that of
+	// the newest applied entry.
 	Index uint64
 }
 
@@ -98,18 +100,19 @@ type StepContext struct {
 	LastSteps []StepView
 }
 
-// contextSteps is the most steps that StepContext.LastSteps has.
+// contextSteps is how many of an instance's steps, at most, the response to a deviating step shows as its context (StepContext).
 const contextSteps = 10
 
 // respondToRetry responds to a request whose id is in the request window of its identifier, or may have been there. A retry gets its first
-// response. The request is refused if the id was used with another kind or body, or may have been forgotten. done is false for a new
-// request. asked is the transition that the request names.
+// response. The request is refused if its id was used for another kind of command or other contents (the hashes in body), or may have been
+// forgotten. done is false for a new request. The parameter asked is the transition that the request names.
 func (s *Shard) respondToRetry(rec *judge.InstanceRecord, id string, kind requests.Kind, body requests.Body, asked model.Transition) (res Result, done bool) {
 	if id == "" || brokenDedupe {
 		return Result{}, false
 	}
 	e, ok := rec.Window.Find(id)
-	if e.Kind == requests.Observe && e.Effect == judge.EffectOutOfOrder && kind == requests.Step { // a step that was dropped as too late
+	// A plain step that was dropped as too late is remembered under the kind of an observation that stored no step.
+	if e.Kind == requests.Observe && e.Effect == judge.EffectOutOfOrder && kind == requests.Step {
 		kind = requests.Observe
 	}
 	switch {
@@ -123,8 +126,8 @@ func (s *Shard) respondToRetry(rec *judge.InstanceRecord, id string, kind reques
 	return Result{}, false
 }
 
-// respondOutOfSequence responds to a step whose expected_seq, want, is not the next sequence number: with the stored step if the request is
-// a retry, and else with an error.
+// respondOutOfSequence responds to a step whose sender expects it to get the sequence number want (expected_seq), although that is not the
+// next one. The response is the stored step with that number if the request is a retry, and else an error.
 //
 // Another client may have stored a step with that number, even one with the same action and state. So only the request id identifies a
 // retry, as long as the shard remembers the id. Once the shard may have forgotten it, the request counts as a retry of the stored step if
@@ -146,8 +149,9 @@ func (s *Shard) respondOutOfSequence(rec *judge.InstanceRecord, want uint64, id 
 	return Result{Err: err}
 }
 
-// mayBeForgottenRetry reports whether the step seq may have been stored by the request id, although the request window does not hold that
-// id. If the id carries a time, the request is new: respondToRetry has refused forgotten requests with such ids.
+// mayBeForgottenRetry reports whether the stored step seq may have come from a request with the given id, although the request window of r
+// does not hold that id. It reports false for an id that carries a time: had the shard forgotten such an id, it would have refused the
+// request already (Shard.respondToRetry).
 func mayBeForgottenRetry(r *judge.InstanceRecord, seq uint64, id string) bool {
 	if _, timed := requests.TimeOf(id); timed || id == "" || r.Window.Len() < MinRemembered {
 		return false
@@ -155,8 +159,9 @@ func mayBeForgottenRetry(r *judge.InstanceRecord, seq uint64, id string) bool {
 	return !r.Window.Has(r.Live.Incarnation, seq)
 }
 
-// rebuildRequest returns an entry of the request window for a step of the live instance, in place of one that the window has forgotten. The
-// entry has no id. If only the history has the verdict, it leaves the verdict unspecified, and rebuildResponse reads it from there.
+// rebuildRequest reconstructs what the request window once knew of the request that stored the step seq of the live instance, so that a
+// late retry can be answered. The result has no request id. Its verdict is pending if the step awaits one, OK if the instance has never
+// left its model, and else unspecified: the response must then take it from the history.
 func (s *Shard) rebuildRequest(rec *judge.InstanceRecord, kind requests.Kind, seq uint64) requests.Request {
 	inst := rec.Live
 	e := requests.Request{Kind: kind, Incarnation: inst.Incarnation, Seq: seq, Index: s.machine.Index}
@@ -168,16 +173,17 @@ func (s *Shard) rebuildRequest(rec *judge.InstanceRecord, kind requests.Kind, se
 	return e
 }
 
-// rebuildResponse returns the response to a request that was applied before, from its entry e in the request window and from the history.
-// The verdict may have become known since then. asked is the transition that the request names.
+// rebuildResponse returns the response to a request that was applied before, from what the request window remembers of it (e) and from the
+// history. The verdict may have become known since then. The parameter asked is the transition that the request names.
 func (s *Shard) rebuildResponse(rec *judge.InstanceRecord, e requests.Request, asked model.Transition) *StepResult {
 	res := &StepResult{}
 	s.fillResponse(res, rec, e, asked)
 	return res
 }
 
-// fillResponse writes into res the response to the applied request e. It takes what it can from the history, and the rest from e and from
-// asked, the transition that the request names. It sets Duplicate, which the caller clears for a new request.
+// fillResponse writes into res the response to a request that was applied. It takes what it can from the history, and the rest from e,
+// which is what the request window keeps of the request, and from asked, the transition that the request names. It sets res.Duplicate,
+// which the caller clears if the request is no retry.
 func (s *Shard) fillResponse(res *StepResult, rec *judge.InstanceRecord, e requests.Request, asked model.Transition) {
 	if e.Kind == requests.Observe {
 		s.answerNoStep(res, rec.Key, rec, e)
@@ -197,7 +203,7 @@ func (s *Shard) fillResponse(res *StepResult, rec *judge.InstanceRecord, e reque
 			res.State = e.From
 		}
 	}
-	var definition *typesv1.Specification // nil for an older incarnation
+	var definition *typesv1.Specification // stays nil if the request was for an earlier incarnation
 	var version *judge.SpecVersionState
 	var run *judge.RunState
 	var spans judge.VersionSpans
@@ -251,8 +257,8 @@ func (s *Shard) fillResponse(res *StepResult, rec *judge.InstanceRecord, e reque
 	}
 }
 
-// blameImpliedStep makes a response say forbidden, because its request stored a forbidden implied step before the step that res is about.
-// res gets the judgement of that implied step, if the history still has it. in is nil if the instance is gone.
+// blameImpliedStep changes the response res to forbidden, for an observation whose implied step was forbidden, whatever the verdict of its
+// own step. res gets the judgement of the implied step, if the history still has it. The parameter in is nil if the instance is gone.
 func blameImpliedStep(version *judge.SpecVersionState, res *StepResult, in *judge.Instance, run *judge.RunState) {
 	res.Verdict, res.Conformance, res.Judgement, res.Origin, res.Proof = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, conformance.Forbidden, nil, nil, nil
 	if in == nil || !in.History.Has(res.Ref.Seq) {
@@ -294,7 +300,8 @@ func (s *Shard) addContext(rec *judge.InstanceRecord, res *StepResult) {
 		return
 	}
 	in := rec.Live
-	v := InstanceView{Key: rec.Key, version: s.judge.Spec(in.Spec), history: in.History, run: in.Run, versionSpans: s.judge.VersionSpansOf(rec), timedOutSeq: in.TimedOut} // only what v.Step reads
+	// This view has only the fields that are needed to describe single steps (InstanceView.Step).
+	v := InstanceView{Key: rec.Key, version: s.judge.Spec(in.Spec), history: in.History, run: in.Run, versionSpans: s.judge.VersionSpansOf(rec), timedOutSeq: in.TimedOut}
 	res.Context = &StepContext{Meta: in.Meta.Map(), LastSteps: make([]StepView, 0, min(res.Ref.Seq, contextSteps))}
 	for _, seq := range in.History.UpTo(res.Ref.Seq, contextSteps) {
 		if step, ok := v.Step(seq); ok {
@@ -305,13 +312,13 @@ func (s *Shard) addContext(rec *judge.InstanceRecord, res *StepResult) {
 
 // stepResultAllocator allocates the StepResults of one log entry in blocks of up to 16, which is cheaper than one by one.
 type stepResultAllocator struct {
-	// left is how many commands of the entry may still need a result.
+	// left is how many commands of the log entry may still need a result. No block of results is made larger than that.
 	left int
-	// free is the unused rest of the last block.
+	// free has the results that were allocated in the last block, and not handed out yet.
 	free []StepResult
 }
 
-// next returns a result to fill in. If unread is set, no caller reads the entry's results, and each call returns the same one.
+// next returns a StepResult to fill in. If unread is set, no caller reads the results of the log entry, so each call returns the same one.
 func (b *stepResultAllocator) next(unread bool) *StepResult {
 	if len(b.free) == 0 {
 		b.free = make([]StepResult, min(max(b.left, 1), 16))
@@ -323,7 +330,8 @@ func (b *stepResultAllocator) next(unread bool) *StepResult {
 	return res
 }
 
-// keepLast keeps next from returning its last result again, which it would do if unread is set.
+// keepLast protects the result that was handed out last from being overwritten. That is needed only if unread is set: no caller reads the
+// results of the log entry then, and the allocator hands out the same one again and again.
 func (b *stepResultAllocator) keepLast(unread bool) {
 	if unread && len(b.free) > 0 {
 		b.free = b.free[1:]
@@ -348,7 +356,8 @@ func refuseNoInstance(key Key) Result {
 	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
 }
 
-// refuseOtherIncarnation refuses a step that asks for another incarnation than the live instance of rec.
+// refuseOtherIncarnation refuses a step that is meant for one incarnation of an identifier, the parameter asked, while the live instance in
+// rec is another.
 func refuseOtherIncarnation(rec *judge.InstanceRecord, asked uint64) Result {
 	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
 		"the instance %q is not the requested incarnation %d, but %d: the identifier may have been initialised again", rec.Key.ID, asked, rec.Live.Incarnation)
@@ -359,7 +368,8 @@ func refuseCauseGone(key Key, cause string) Result {
 	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
 }
 
-// noStepAnswer returns the response to a new request that stores no step.
+// noStepAnswer returns the response to a new request that adds no step to the history, such as an observation that changes nothing. effect
+// says what it did instead. rec is the record of the identifier, and may be nil.
 func (s *Shard) noStepAnswer(key Key, rec *judge.InstanceRecord, effect judge.ObservationEffect) *StepResult {
 	e := requests.Request{Effect: effect, Index: s.machine.Index}
 	if in := rec.Instance(); in != nil {
@@ -370,7 +380,8 @@ func (s *Shard) noStepAnswer(key Key, rec *judge.InstanceRecord, effect judge.Ob
 	return res
 }
 
-// answerNoStep fills in res as the response to the request e, which stored no step. rec may be nil.
+// answerNoStep fills in res as the response to a request that added no step to the history. e is what the request window keeps of the
+// request. rec is the record of the identifier, and may be nil if e names no step of an instance.
 func (s *Shard) answerNoStep(res *StepResult, key Key, rec *judge.InstanceRecord, e requests.Request) {
 	*res = StepResult{
 		Ref: StepRef{Key: key, Incarnation: e.Incarnation, Seq: e.Seq}, State: e.From, Effect: typesv1.Effect(e.Effect),

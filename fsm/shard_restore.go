@@ -15,7 +15,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// backupRestoreState is a shard's replicated state about the newest restore of a backup, and about the newest recovery since (quorumLossRecovery).
+// backupRestoreState is a shard's replicated state about the newest restore of a backup, and about the newest recovery from a lost quorum
+// since then.
 //
 // A restore puts the records of a backup into the machines of a fresh cluster, through their logs. The catalog says when it begins and
 // ends, and the leader of each shard proposes the same to its shard. In between, the shard takes records and refuses all else, and no
@@ -26,30 +27,34 @@ import (
 //	FollowRestore, revision 2: loading is cleared, and deadlines count from now; a cancelled restore empties the shard again
 type backupRestoreState struct {
 	judge.LastRestore
-	// loading is set from the beginning of the restore until it is complete or cancelled.
+	// loading is set while the shard takes the records of a backup: from the beginning of a restore until it is complete or cancelled.
 	loading bool
-	// followedAt is when the shard last applied a change of the restore's phase, in Unix nanoseconds, or 0 if there was no restore.
+	// followedAt is when the shard last learned from the catalog that a restore has begun, completed or been cancelled, in Unix
+	// nanoseconds. It is 0 if there was no restore.
 	followedAt int64
-	// recovery is the newest recovery since the restore, or nil. It is replaced, never changed.
+	// recovery is the progress of the shard's newest recovery from a lost quorum, or nil if there was none since the last restore. It is
+	// replaced, never changed.
 	recovery *statev1.Recovery
-	// reports has the reports of the backup while it loads, without ids. They enter the shard's log of reports when the restore is
-	// complete, so that nobody hears of a restore that is cancelled. Snapshots share them.
+	// reports has the reports of a backup while it loads, without ids. They enter the shard's feed only when the restore is complete, so
+	// that nobody hears of a restore that is cancelled. Snapshots of the shard share them.
 	reports []*statev1.ReportRecord
 }
 
-// set records the present phase of the restore. ended is when the shard has applied that phase.
+// set records that a restore has entered a new phase (loading, complete or cancelled), which the parameter state describes. The parameter
+// ended is when the shard applied that change.
 func (r *backupRestoreState) set(state *statev1.Restore, ended int64) {
 	r.State, r.loading, r.Ended = state, state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING, ended
 	r.followedAt = ended
 }
 
-// setRecovery records the progress of a recovery, which may be nil, and sets Ended to the later end of the restore and the recovery.
+// setRecovery records the progress of a recovery from a lost quorum, which may be nil. It also updates the time from which deadlines count
+// anew (Ended): the end of the last restore or that of the recovery, whichever is later.
 func (r *backupRestoreState) setRecovery(recovery *statev1.Recovery) {
 	r.recovery = recovery
 	r.Ended = max(r.followedAt, recovery.GetEnded())
 }
 
-// recovering reports whether a recovery has begun, and has not gone through all records yet.
+// recovering reports whether a recovery from a lost quorum has begun, and has not yet recorded for all instances that they may lack steps.
 func (r *backupRestoreState) recovering() bool { return r.recovery.GetMarkedThrough() != nil }
 
 // inProgress reports whether a restore or a recovery is under way. The shard then refuses steps, and lets no deadline pass.
@@ -63,7 +68,8 @@ func (r *backupRestoreState) refusal() *Error {
 	return errRecovering()
 }
 
-// mayLackStepsOf reports whether the backup may lack steps of an identifier, because the old cluster may have stored some after it.
+// mayLackStepsOf reports whether the restored backup may lack steps of an identifier, because the cluster from which the backup was taken
+// may have stored more of them afterwards.
 func (r *backupRestoreState) mayLackStepsOf(key Key) bool {
 	only := r.State.GetLostSlots()
 	has := func(lost *statev1.SlotRange) bool {
@@ -89,9 +95,9 @@ func (s *Shard) CheckLoaded() error {
 	return nil
 }
 
-// applyFollowRestore applies the command FollowRestore, which begins, completes or cancels a restore on the shard. It ignores a revision
-// that is not newer than the shard's. The value of its result is a *ModeResult, since steps may get their verdicts when a restore
-// completes.
+// applyFollowRestore applies the command FollowRestore, which begins, completes or cancels a restore on the shard. The catalog numbers
+// these changes (their revision), and the shard ignores one that is not newer than the last. The value of the result is a *ModeResult,
+// which lists the waiting steps that have got their verdicts as the restore completed.
 func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 	res := &ModeResult{}
 	loading := next.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING
@@ -105,7 +111,8 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 		set := SettingsOf(next.GetSettings())
 		s.machine.Now = max(s.machine.Now, min(next.GetTimeUnixNano(), machine.MaxTime))
 		s.retention = requestIDRetention{window: set.RequestWindow, tombstones: set.Tombstones, forgottenThrough: next.GetForgottenThrough()}
-		if s.machine.Level >= feature.ResetTime && next.GetSetBackFrom() == 0 { // the backup may be from an earlier level
+		// A backup from before feature.ResetTime may not say which requests were forgotten, so all that had expired by then count as such.
+		if s.machine.Level >= feature.ResetTime && next.GetSetBackFrom() == 0 {
 			s.retention.forgetOutside(min(next.GetTimeUnixNano(), machine.MaxTime))
 		}
 		s.judge.Reports.Retain(set.ReportRetention)
@@ -128,7 +135,8 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 }
 
 // clearForRestore empties a shard that has served nobody yet, when a restore begins or is cancelled. It keeps the shard's index, time and
-// term in the Raft log, its uploads and its reports. The next checkpoint deletes the old records from the store.
+// term in the Raft log, its reports, and the chunks of large payloads that are being uploaded through the log. The next checkpoint deletes
+// the old records from the store.
 func (s *Shard) clearForRestore() {
 	applied, now, term, uploads, log := s.machine.Index, s.machine.Now, s.machine.NewestLedTerm, s.machine.Stage, s.judge.Reports
 	s.reset()
@@ -139,8 +147,9 @@ func (s *Shard) clearForRestore() {
 	s.machine.Index, s.machine.Now, s.machine.NewestLedTerm, s.machine.Stage, s.judge.Reports = applied, now, term, uploads, log
 }
 
-// resumeAfterRestore restarts the waits of held steps. It also has each step that awaited a verdict in the backup judged by the model that
-// the shard has now, and adds those that get their verdicts at once to res.Settled.
+// resumeAfterRestore lets the waiting steps of a restored backup go on. Held steps wait for their full time again. A step that awaited a
+// verdict is judged by the model that the shard has now: at once if the model allows it, in which case it is added to res.Settled, and else
+// later by the shard's leader.
 func (s *Shard) resumeAfterRestore(res *ModeResult) {
 	s.restartHolds()
 	for _, w := range s.judge.Awaiting.Items() {
@@ -158,8 +167,10 @@ func (s *Shard) restartHolds() {
 	for _, h := range s.held.Items() {
 		steps := make([]heldStep, len(h.steps))
 		for i, st := range h.steps {
-			wait := max(st.until-st.arrived, 0)                                                // after an earlier restore, this includes the outage
-			if s.machine.Level >= feature.HeldAnew && wait > int64(spec.DefaultCauseTimeout) { // a short wait is not worth a read
+			// After an earlier restore, the time from a step's arrival to the end of its hold includes that outage. So a long wait is cut
+			// down to the timeout of the specification. A short one is not worth reading the instance's record.
+			wait := max(st.until-st.arrived, 0)
+			if s.machine.Level >= feature.HeldAnew && wait > int64(spec.DefaultCauseTimeout) {
 				wait = min(wait, int64(s.causeTimeout(s.loadRecord(h.key))))
 			}
 			steps[i] = heldStep{cmd: st.cmd, arrived: st.arrived, until: s.machine.Now + wait, principal: st.principal}
@@ -168,8 +179,8 @@ func (s *Shard) restartHolds() {
 	}
 }
 
-// publishRestoredReports adds the reports of the backup to the shard's log of reports, in the order of their times. The ledger has counted
-// them already. A report that a repeated restore has sent again is added once.
+// publishRestoredReports adds the reports of a restored backup to the shard's feed, in the order of their times. It counts no findings,
+// since the backup has brought its own counters. A report that a repeated restore has sent again is added once.
 func (s *Shard) publishRestoredReports() {
 	byTime := func(a, b *statev1.ReportRecord) int { return cmp.Compare(a.GetTime(), b.GetTime()) }
 	added := map[string]bool{}
@@ -207,8 +218,8 @@ func (s *Shard) applyRestoreRecords(c *statev1.RestoreRecords) Result {
 	return Result{}
 }
 
-// requeueForCatalog queues an item from a backup's catalog queue again: a deviation or a learned transition that the catalog had perhaps
-// not received when the backup was taken. The catalog ignores what it has already.
+// requeueForCatalog queues a deviation or a learned transition for the catalog again, which a shard had yet to deliver when a backup was
+// taken. The catalog ignores what it has already.
 func (s *Shard) requeueForCatalog(item *statev1.OutboxItem) {
 	version := s.judge.Spec(SpecKeyOf(item.GetSpec()))
 	t := machine.TransitionOf(item.GetTransition())
@@ -222,9 +233,9 @@ func (s *Shard) requeueForCatalog(item *statev1.OutboxItem) {
 	}
 }
 
-// quorumLossRecovery applies the command Recover to a shard that was brought back without its quorum. Such a shard may lack the end of its log,
-// so its state is like a backup that is in place already. The leader repeats the command, and each one records for some more instances that
-// steps may be missing. Until the last one, the shard refuses all else, as during a restore.
+// quorumLossRecovery applies the command Recover to a shard that was brought back from one replica after it had lost its quorum. Such a
+// shard may lack the end of its log, so its state is like a backup that is in place already. The leader repeats the command, and each one
+// records for some more instances that steps may be missing. Until the last one, the shard refuses all else, as during a restore.
 type quorumLossRecovery struct {
 	shard   *Shard
 	judge   *judge.Judge
@@ -232,7 +243,7 @@ type quorumLossRecovery struct {
 	restore *backupRestoreState
 }
 
-// recoverer returns the handler of the command Recover for the shard.
+// recoverer returns the handler of the command Recover, which goes through the shard's instances after a recovery from a lost quorum.
 func (s *Shard) recoverer() quorumLossRecovery {
 	return quorumLossRecovery{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo, restore: &s.restore}
 }
@@ -253,11 +264,12 @@ func (r quorumLossRecovery) applyRecover(c *statev1.Recover) Result {
 	return Result{}
 }
 
-// One command Recover looks at up to maxRecoverRecords records, and ends early once their histories have maxRecoverSteps steps in all.
+// maxRecoverRecords and maxRecoverSteps keep each log entry of a recovery from a lost quorum short. One command Recover looks at the
+// records of up to maxRecoverRecords identifiers, and ends early once their histories have maxRecoverSteps steps in all.
 const maxRecoverRecords, maxRecoverSteps = 1024, 8192
 
-// recoverAfter records that steps may be missing for the next batch of running instances after a key. If no record is left, it ends the
-// recovery with this id.
+// recoverAfter does the next part of the recovery with the given id: for a batch of running instances, whose keys follow the parameter
+// after, it records that steps may be missing. If no identifier is left, it ends the recovery.
 func (r quorumLossRecovery) recoverAfter(id int64, after Key) {
 	steps := 0
 	for i, key := range r.shard.records.KeysAfter(after, maxRecoverRecords) {

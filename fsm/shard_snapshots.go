@@ -58,7 +58,8 @@ func (s *Shard) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
 type pinnedSnapshot struct {
 	*snapshot.View
 	records *recordstore.PinnedRecords
-	// undivided is set if the snapshot was taken between the log entry of a split and Shard.Divide.
+	// undivided is set if the snapshot was taken in the middle of a split: its log entry was applied, but the shard had yet to give up the
+	// other half of its slots (Shard.Divide).
 	undivided bool
 }
 
@@ -68,15 +69,16 @@ func (p pinnedSnapshot) Release() {
 	p.records.Release()
 }
 
-// Undivided reports whether a snapshot was taken between the log entry of a split and Shard.Divide. Other replicas may have the divided
-// state at the same index, so its hash cannot be compared with theirs.
+// Undivided reports whether a shard's snapshot was taken in the middle of a split: its log entry was applied, but the shard had yet to give
+// up the other half of its slots (Shard.Divide). Other replicas may have done so at the same index, so the hashes cannot be compared.
 func Undivided(view Snapshot) bool {
 	p, ok := view.(pinnedSnapshot)
 	return ok && p.undivided
 }
 
-// snapshotView copies the shard's state in memory, and returns a view that writes it together with records, in the format of a snapshot.
-// records is nil for a checkpoint, which stores them separately. The caller holds the lock for writing.
+// snapshotView copies the state that the shard has in memory, and returns a view that writes this copy and the records of the identifiers
+// in the format of a snapshot. The parameter records is nil for a checkpoint, which stores those separately. The caller holds the lock for
+// writing.
 func (s *Shard) snapshotView(records *recordstore.PinnedRecords) *snapshot.View {
 	numbers := s.judge.Reports.Numbers()
 	header := &statev1.ShardHeader{
@@ -161,8 +163,8 @@ func (s *Shard) snapshotView(records *recordstore.PinnedRecords) *snapshot.View 
 	})
 }
 
-// writeAllSpecRecords emits the snapshot records of a shard's versions, and one for each version that it has dropped. Both lists are sorted
-// by key, and are merged in that order.
+// writeAllSpecRecords emits the snapshot records of a shard's versions of specifications, and one for each version that it has dropped.
+// Both lists are sorted by key, and are merged in that order.
 func writeAllSpecRecords(specs []*judge.SpecVersionState, dropped []droppedVersion, emit func(*statev1.Record) error) error {
 	for len(specs)+len(dropped) > 0 {
 		var err error
@@ -264,7 +266,8 @@ func metaEntries(meta rules.Data) (entries []*statev1.MetaEntry) {
 	return entries
 }
 
-// maxLoaderBytes is about how much memory the loaded records may take before a snapshotLoader flushes them to the store.
+// maxLoaderBytes bounds the memory for loading a shard's snapshot: once the loaded instances take about this much, they are written to the
+// store.
 const maxLoaderBytes = 8 << 20
 
 // Restore replaces the state by that of a snapshot, in a new store, and ends with a checkpoint. If Restore returns an error, it has not
@@ -292,8 +295,8 @@ func (s *Shard) Restore(r io.Reader) error {
 	return nil
 }
 
-// replaceState moves the state and the store of next into s, which keeps its settings. next has just written a checkpoint, and must not be
-// used afterwards. replaceState takes the lock.
+// replaceState moves the state and the store of the shard next, into which a snapshot was loaded, into s, which keeps its own settings.
+// next has just written a checkpoint, and must not be used afterwards. replaceState takes the lock.
 func (s *Shard) replaceState(next *Shard) {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
@@ -313,7 +316,7 @@ func (s *Shard) replaceState(next *Shard) {
 }
 
 // snapshotLoader fills a shard from a stream of snapshot records (statev1.Record): those of a snapshot, of a checkpoint's head (the state
-// without instances), or of a backup. It refuses a stream with a state at which Apply would stop later.
+// without instances), or of a backup. It refuses a stream whose state is inconsistent, so that applying a later log entry would fail.
 //
 // The order of the stream carries meaning. Model and deviation records belong to the specification record before them, and history and
 // window records to the instance record before them. Except in a backup, the header comes first, and instances are sorted by key:
@@ -323,17 +326,20 @@ func (s *Shard) replaceState(next *Shard) {
 // So "o-1" is complete, and is checked and stored, only when "o-2" begins.
 type snapshotLoader struct {
 	shard *Shard
-	// hasHeader is set once the header was read, or if none is expected.
+	// hasHeader is set once the header, the first record of a snapshot, was read. It is set from the start for a backup's records, which
+	// come without one.
 	hasHeader bool
-	// fromBackup is set if the records come from a backup, and are merged into a shard that may have others.
+	// fromBackup is set if the stream comes from a backup, and is merged into a shard that may have instances already.
 	fromBackup bool
-	// version and rec are the version and the identifier's record to which the following snapshot records belong. Each may be nil.
+	// version is the version of a specification, and rec the record of an identifier, that the stream has named last. The models and
+	// deviations that follow belong to the first, and the histories and request windows to the second. Each may be nil.
 	version *judge.SpecVersionState
 	rec     *judge.InstanceRecord
-	// spare is the previous instance's record if the shard has packed it, or nil. The next record reuses the memory of its lists.
+	// spare is the record of the previously loaded instance, which is no longer needed since the store has a packed copy, or nil. The next
+	// instance reuses the memory of its history and request window.
 	spare   *judge.InstanceRecord
 	decoder snaprecord.Decoder
-	// lastKey is the key of the last identifier that was stored, nil before the first. Keys must ascend.
+	// lastKey is the identifier that was stored last, or nil before the first. It serves to check that the stream is sorted by identifier.
 	lastKey *Key
 	// storeErr is the error of a failed write to the store, which does not mean that the snapshot is damaged.
 	storeErr error
@@ -461,8 +467,8 @@ func (l *snapshotLoader) apply(r *statev1.Record) error {
 	return nil
 }
 
-// finishRecord stores the record of the current identifier, if there is one, once its history and request window are complete. It checks
-// the conditions that Apply relies on: a replica must not begin with a state at which it would stop later.
+// finishRecord stores the record of the identifier that the stream has named last, if any, once its history and request window are
+// complete. It checks the conditions that Apply relies on: a replica must not begin with a state at which it would stop later.
 func (l *snapshotLoader) finishRecord() error {
 	r := l.rec
 	if r == nil {
@@ -537,13 +543,15 @@ func (l *snapshotLoader) finish() error {
 	return err
 }
 
-// lacksDefinition reports whether the shard lacks a version, or knows it without its definition.
+// lacksDefinition reports whether the shard that is being loaded lacks a version of a specification, or has it without its transitions and
+// rules.
 func (l *snapshotLoader) lacksDefinition(key SpecKey) bool {
 	version := l.shard.judge.Spec(key)
 	return version == nil || version.Definition == nil
 }
 
-// restoreModel adds the transitions of a snapshot record to the set that it names in the current version, such as the model.
+// restoreModel adds the transitions of a snapshot record to the version of a specification that the stream has named last. The record says
+// to which set they belong: the model, or the learned, pending or accepted transitions.
 func (l *snapshotLoader) restoreModel(m *statev1.ModelRecord) error {
 	if l.version == nil {
 		return fmt.Errorf("the transitions of a model come before its specification")
@@ -567,8 +575,8 @@ func (l *snapshotLoader) restoreModel(m *statev1.ModelRecord) error {
 	return nil
 }
 
-// restoreInstance builds the record of an identifier from its snapshot record, still without steps, request ids and run state. It reuses
-// and overwrites the lists of spare, unless that is nil.
+// restoreInstance builds the record of an identifier from its snapshot record, still without steps, request ids and run state. The
+// parameter spare is nil, or a record that is no longer needed: the memory of its history and request window is reused and overwritten.
 func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *judge.InstanceRecord {
 	rec := &judge.InstanceRecord{Key: KeyOf(r.GetKey()), Incarnation: r.GetIncarnation(), Spec: SpecKeyOf(r.GetSpec()), DeletedAt: r.GetDeletedAt(), Lost: r.GetLost(), Positions: restorePositions(r.GetPositions())}
 	if !r.GetLive() {
@@ -622,7 +630,7 @@ func restorePosition(r *statev1.PositionRecord) judge.SourcePosition {
 	return p
 }
 
-// restoreHistory appends the steps of a snapshot record to the history of the current instance.
+// restoreHistory appends the steps of a snapshot record to the history of the instance that the stream has named last.
 func (l *snapshotLoader) restoreHistory(h *statev1.HistoryRecord) error {
 	if l.rec == nil || l.rec.Live == nil {
 		return fmt.Errorf("a history comes before its instance")
@@ -649,7 +657,7 @@ func restoreStep(r *statev1.StepRecord, t *model.Transition) judge.Step {
 	}
 }
 
-// restoreWindow appends the request ids of a snapshot record to the request window of the current identifier.
+// restoreWindow appends the request ids of a snapshot record to the request window of the identifier that the stream has named last.
 func (l *snapshotLoader) restoreWindow(w *statev1.WindowRecord) error {
 	if l.rec == nil {
 		return fmt.Errorf("a request window comes before its identifier")
@@ -657,7 +665,8 @@ func (l *snapshotLoader) restoreWindow(w *statev1.WindowRecord) error {
 	l.rec.Window.Grow(len(w.GetEntries()))
 	for _, e := range w.GetEntries() {
 		index := e.GetIndex()
-		if l.fromBackup { // the stored index refers to the log of the old cluster
+		// In a backup, the index of the log entry that applied a request refers to the log of the old cluster, and means nothing here.
+		if l.fromBackup {
 			index = l.shard.machine.Index
 		}
 		l.rec.Window.Push(requests.Request{
@@ -677,7 +686,8 @@ func (l *snapshotLoader) restoreHeld(rec *statev1.HeldRecord) {
 	l.shard.setHeld(KeyOf(rec.GetKey()), steps)
 }
 
-// restoreReport loads a report. One from a backup loses its id, and is kept apart until the restore is complete.
+// restoreReport loads one report of the shard's feed. A report from a backup loses its id, and stays out of the feed until the restore is
+// complete.
 func (l *snapshotLoader) restoreReport(r *statev1.ReportRecord) {
 	if l.fromBackup {
 		r.Id = 0

@@ -22,23 +22,26 @@ import (
 )
 
 // A split gives the upper slots of a parent shard to a new child shard, and takes effect at the end of its log entry. Apply only records
-// it. The owner of the shard then copies the state, and calls Divide on the original and on the copy.
+// it. The code that runs the replica then copies the shard's state, and calls Shard.Divide on the original and on the copy, which makes one
+// the parent and the other the child.
 //
 //   - Each keeps its half of what belongs to an identifier: the records with their requests, deadlines and positions, the held steps, and
 //     the steps that await a verdict.
 //   - Both keep what judges steps and refuses late requests: the time, specifications, models and high-water marks.
 //   - Only the parent keeps what is summed over all shards or read once: counts, deviations, reports and the catalog queue.
 
-// errUndivided is the error for a log entry that arrives after the entry of a split, but before Shard.Divide has completed the split.
+// errUndivided is the error for a log entry that arrives in the middle of a split: after the split's entry, but before the shard has given
+// up the other half of its slots (Shard.Divide).
 var errUndivided = errors.New("the shard was split by the last log entry, and has not been divided")
 
-// pastShardSplits has the splits that a shard took part in, which say which slots it owns. A shard without any need not know its slots: they
-// have never had another owner, so no request for other slots is routed to it. The messages and the list are replaced, never changed.
+// pastShardSplits has the splits that a shard took part in, which say which slots it owns. A shard without any need not know its slots:
+// they have never had another owner, so no request for other slots is routed to it. The splits and their list are replaced, never changed.
 type pastShardSplits struct {
 	// origin is the split that has made the shard, or nil. splits has those in which it has given slots away, the oldest first.
 	origin *statev1.Split
 	splits []*statev1.Split
-	// dividing is the split that an entry has recorded, and that Divide has not completed yet, or nil.
+	// dividing is the split that the last log entry has recorded, for as long as the shard still has the slots of both parent and child. It
+	// is nil once Shard.Divide has completed the split.
 	dividing *statev1.Split
 }
 
@@ -58,8 +61,8 @@ func (h *pastShardSplits) slots() (slots Slots, known bool) {
 	return AllSlots(), false
 }
 
-// SlotsOf returns the slots of a shard from the header of its snapshot. If the shard has never taken part in a split, known is false, and
-// the shard has the slots that Catalog.FirstSlots returns.
+// SlotsOf returns the slots of a shard from the header of its snapshot. If the shard has never taken part in a split, the header does not
+// tell, and known is false. The shard then still has the slots with which it began, which the catalog knows (Catalog.FirstSlots).
 func SlotsOf(h *statev1.ShardHeader) (slots Slots, known bool) {
 	history := splitHistoryOf(h)
 	return history.slots()
@@ -87,16 +90,16 @@ func (s *Shard) Origin() *statev1.Split {
 	return s.pastSplits.origin
 }
 
-// CheckOwned returns an error unless the shard owns an identifier. Slots never come back, so a read was of the right shard
-// if CheckOwned returns nil after it.
+// CheckOwned returns an error unless the shard owns the slot of an identifier. A slot that a split has given away never comes back. So a
+// reader that gets nil after it has read the identifier knows that it has read from the right shard.
 func (s *Shard) CheckOwned(key Key) *Error {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.checkOwned(key)
 }
 
-// checkOwned returns an error unless the shard owns an identifier. The error names the child to which a split has moved it. The caller
-// holds the lock.
+// checkOwned returns an error unless the shard owns the slot of an identifier. If a split of this shard has given the slot away, the error
+// names the child shard that got it. The caller holds the lock.
 func (s *Shard) checkOwned(key Key) *Error {
 	slots, known := s.pastSplits.slots()
 	if !known || brokenOwnership {
@@ -137,12 +140,15 @@ func (s *Shard) refuseIfNotOwned(cmd *statev1.Command) *Error {
 	}
 	err := s.checkOwned(KeyOf(key))
 	if err != nil && s.machine.LastErasure.Number != 0 {
-		s.machine.LastErasure.Index = s.machine.Index // the shard cannot tell whether the entry names an erased instance
+		// The refused log entry may name an erased instance, which the shard cannot tell for an identifier that it does not own. So the
+		// entry counts as the last one that may still name something erased.
+		s.machine.LastErasure.Index = s.machine.Index
 	}
 	return err
 }
 
-// applySplit checks a split, and records it for Divide to complete. A repetition changes nothing.
+// applySplit checks the command that splits the shard, and records the split. The shard gives up its slots only afterwards, in
+// Shard.Divide. A repetition of the command changes nothing.
 func (s *Shard) applySplit(c *statev1.Split) Result {
 	same := func(o *statev1.Split) bool { return o.GetChild() == c.GetChild() }
 	switch slots, known := s.pastSplits.slots(); {
@@ -160,17 +166,17 @@ func (s *Shard) applySplit(c *statev1.Split) Result {
 	return Result{}
 }
 
-// Dividing returns the split of the last entry until Divide is called, and otherwise nil. Meanwhile the shard still has both
-// halves, and applies no entry. The caller must not change the message.
+// Dividing returns the split that the last log entry has recorded, until Divide has completed it, and otherwise nil. Meanwhile the shard
+// still has the instances of both parent and child, and applies no entry. The caller must not change the message.
 func (s *Shard) Dividing() *statev1.Split {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.pastSplits.dividing
 }
 
-// Divide completes the split of the last entry, if there is one: the machine becomes the shard with the given id, which is the
-// child or else the parent. The time that it takes after a checkpoint does not depend on the number of instances. Only the
-// goroutine that calls Apply may call it.
+// Divide completes the split that the last log entry has recorded, if there is one. This machine becomes the child if id is the child's
+// shard id, and else the parent, and gives up the slots of the other. It first takes a checkpoint; the rest takes a time that does not
+// depend on the number of instances. Only the goroutine that calls Apply may call it.
 func (s *Shard) Divide(id uint32) error {
 	if s.Dividing() == nil {
 		return nil
@@ -183,7 +189,8 @@ func (s *Shard) Divide(id uint32) error {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
 	split := proto.CloneOf(s.pastSplits.dividing)
-	// A shard that was recovered may repeat a split that it has lost, together with the last reports before it. Watches wait for their ids.
+	// After a recovery from a lost quorum, a shard may repeat a split that was in the lost end of its log, and lack the last reports before
+	// it. Readers of the feed wait for the ids of those reports, so the ids must go on from where the split first happened.
 	numbers := s.judge.Reports.Numbers()
 	split.LastReport = max(split.GetLastReport(), s.judge.Reports.Last())
 	numbers.Next = split.GetLastReport() + 1
@@ -209,8 +216,9 @@ func (s *Shard) Divide(id uint32) error {
 	return nil
 }
 
-// clearForChild drops what only the parent of a split keeps, so that nothing is counted or delivered twice: counts, deviations, reports,
-// the catalog queue, and the term and uploads of the parent's log.
+// clearForChild empties, in the child of a split, what only the parent keeps, so that nothing is counted or delivered twice: counts,
+// deviations, reports, and the items that wait to be sent to the catalog. It also resets what belongs to the parent's Raft log: the term,
+// and the chunks of large payloads that are being uploaded.
 func (s *Shard) clearForChild() {
 	s.machine.NewestLedTerm, s.machine.Stage = 0, stage.Stage{}
 	s.judge.CatalogQueue.Clear()
@@ -230,8 +238,9 @@ func (s *Shard) clearForChild() {
 	}
 }
 
-// narrow makes the shard ignore the records outside slots, in a time that does not depend on their number. The caller holds s.writing and
-// the shard's lock, and the last checkpoint has every record. The next checkpoint makes the change durable.
+// narrow restricts the shard to the given slots after a split: it ignores the stored records of all others, in a time that does not depend
+// on their number. The last checkpoint must have written every record, and the next one makes the change durable. The caller holds the
+// shard's lock, and the one for writing to the store (s.writing).
 func (s *Shard) narrow(slots Slots) {
 	rs := s.records
 	if len(rs.Changed) > 0 {
@@ -287,7 +296,7 @@ func (s *Shard) Sweep() (more bool, err error) {
 	}
 	at, _ := slices.BinarySearchFunc(batch.Pairs, byte(recordstore.ContentsKind), func(p kv.Pair, kind byte) int { return int(p.Key[0]) - int(kind) })
 	batch.Pairs = slices.Insert(batch.Pairs, at, c.Pair())
-	batch.Pairs[at].Removed = true // the store must purge the key's earlier values, which name instances
+	batch.Pairs[at].Removed = true // the store must purge the earlier values of its metadata, which name instances
 	recordstore.TellRemovedBytes(rs.Store, swept)
 	if err := rs.Store.Write(batch); err != nil {
 		return true, fmt.Errorf("delete the instances of other shards: %w", err)
@@ -310,8 +319,8 @@ func (s *Shard) prepareSweep() (needed bool, err error) {
 	return needed, err
 }
 
-// PlanSplits returns the splits that lead to the wanted number of shards, in their order, and the slots of the shards after them.
-// Both lists of slots are by shard id, from 1.
+// PlanSplits returns the splits that bring a cluster to the wanted number of shards, in the order in which to make them. The parameter
+// slots has the slots of each present shard, and the result after those of each shard in the end. In both, shard 1 is at index 0.
 func PlanSplits(slots []Slots, wanted uint32) (splits []*statev1.Split, after []Slots) {
 	after = slices.Clone(slots)
 	for next := NextSplits(after, wanted); len(next) > 0; next = NextSplits(after, wanted) {
@@ -323,8 +332,8 @@ func PlanSplits(slots []Slots, wanted uint32) (splits []*statev1.Split, after []
 }
 
 // NextSplits returns the splits of which any one may come next on the way to the wanted number of shards, that of the largest shard first.
-// slots is by shard id, from 1. It decides into how many equal parts each shard must go, so that the largest part is as small as possible.
-// A split leaves half of the parts on either side.
+// The parameter slots has the slots of each present shard, with shard 1 at index 0. NextSplits decides into how many equal parts each shard
+// must be divided in the end, so that the largest part is as small as possible. A split gives half of these parts to the child.
 func NextSplits(slots []Slots, wanted uint32) (next []*statev1.Split) {
 	if len(slots) == 0 || int(wanted) <= len(slots) {
 		return nil

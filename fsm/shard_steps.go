@@ -18,9 +18,9 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// applyStep applies a plain step, one that a program has sent. A retry gets its first response, and a step with a missing cause is held. A
-// step is refused if it has no instance, or does not fit the sequence that it asks for. Any other step is judged and stored, and releases
-// the held steps that waited for it.
+// applyStep applies a plain step, one that a program has sent. A retry gets its first response, and a step whose cause has not arrived is
+// held. A step is refused if it has no instance, or would not get the sequence number that it asks for. Any other step is judged and
+// stored, and releases the held steps that waited for it.
 func (s *Shard) applyStep(c *statev1.Step) Result {
 	key := KeyOf(c.GetKey())
 	rec := s.loadRecord(key)
@@ -39,7 +39,8 @@ func (s *Shard) applyStep(c *statev1.Step) Result {
 	if res, done := s.respondToHeldRetry(key, rec, c, body); done {
 		return res
 	}
-	if rec == nil && s.mayHaveForgottenID(key, rec, c.GetRequestId()) { // with a record, respondToRetry has checked this
+	// For an identifier that has a record, the search for a retry above has already refused a request id that may have been forgotten.
+	if rec == nil && s.mayHaveForgottenID(key, rec, c.GetRequestId()) {
 		return refuseForgottenID(c.GetRequestId())
 	}
 	c = s.awaitingBeginning(rec, c)
@@ -69,8 +70,8 @@ func (s *Shard) applyStep(c *statev1.Step) Result {
 	return res
 }
 
-// checkSequence responds to a step that would not get the sequence number which its command asks for: the number expected_seq, or the one
-// right after the step of the request that the field behind names. done is false if the step may be taken.
+// checkSequence responds to a step that would not get the sequence number which its command asks for. A command may name that number (the
+// field expected_seq), or a request whose step must be the one right before it (the field behind). done is false if the step may be taken.
 func (s *Shard) checkSequence(rec *judge.InstanceRecord, c *statev1.Step) (res Result, done bool) {
 	inst := rec.Live
 	if want := c.GetExpectedSeq(); want != 0 && want != inst.Seq+1 {
@@ -87,8 +88,8 @@ func (s *Shard) checkSequence(rec *judge.InstanceRecord, c *statev1.Step) (res R
 	return Result{}, false
 }
 
-// takeStep has a plain step judged, and adds it to the live instance of rec. If the instance also gets steps from a source, its position
-// records that it is shared with a service.
+// takeStep has a plain step judged, and adds it to the live instance of rec. If the instance also gets steps from a source, it records that
+// a program reports on the instance too, so that no re-ingest replaces the instance and loses this step.
 func (s *Shard) takeStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
 	pipeline := s.pipelineFor(rec, s.judge.Spec(rec.Live.Spec), c)
 	res := pipeline.take(&req)
@@ -98,8 +99,8 @@ func (s *Shard) takeStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, re
 	return res
 }
 
-// newStepRequest turns the command of a step into a request for the judge. body has the command's hashes, causes what the shard knows of
-// its causes, and arrived the time at which the shard first got it.
+// newStepRequest turns the command of a step into a request for the judge. The parameter body has the hashes by which a retry is
+// recognised, causes says which of the step's causes have arrived, and arrived is the time at which the shard first got the step.
 func newStepRequest(c *statev1.Step, body requests.Body, causes causeStatus, arrived int64) judge.StepRequest {
 	return judge.StepRequest{
 		ID: c.GetRequestId(), RequestKind: requests.Step, Hash: body.Hash, StepInput: judge.InputOf(c), Cause: causes.latest, Causes: causes.arrived, MissingCauses: causes.missing,
@@ -108,9 +109,10 @@ func newStepRequest(c *statev1.Step, body requests.Body, causes causeStatus, arr
 	}
 }
 
-// extendQuietUntil applies the field quiet_until of a retry, which says that an instance on an event clock took no further step until then.
-// The deadlines before that time pass. first is the response to the retry, whose step must still be the last of the instance. The time may
-// be later than in the first request, since an event log may have grown since it was first replayed.
+// extendQuietUntil handles a retry that says that an instance on an event clock took no further step until a given time (the field
+// quiet_until): the deadlines before that time pass. The time may be later than in the first request, since an event log may have grown
+// since it was first replayed. The parameter first is the response to the retry. Nothing happens unless its step is still the last of the
+// instance.
 func (s *Shard) extendQuietUntil(rec *judge.InstanceRecord, first Result, until int64) {
 	res, stored := first.Value.(*StepResult)
 	if in := rec.Live; stored && until != 0 && in != nil && in.Rules.GetEventClock() && res.Ref.Incarnation == in.Incarnation && res.Ref.Seq == in.Seq {
@@ -185,8 +187,9 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 	return res
 }
 
-// applyLateInit applies an InitInstance that arrives after a source has begun the instance. The request replaces a guessed first step, or
-// is merged with the first step as the same event. done is false, and nothing has changed, if it is not the beginning of this instance.
+// applyLateInit applies a program's request to begin an instance that arrives after a source's record has begun or adopted that instance.
+// The request replaces a first step that was only guessed, or is merged with the first step as the same event. done is false, and nothing
+// has changed, if the request cannot be the beginning of this instance.
 func (s *Shard) applyLateInit(rec *judge.InstanceRecord, c *statev1.InitInstance, hash uint64) (res Result, done bool) {
 	version := s.judge.Spec(rec.Spec)
 	if c.GetSpec() != version.Key.Name || c.GetEventClock() || !s.judge.ReordersSteps(version, rec.Live) {
@@ -207,8 +210,9 @@ func inputOfInit(c *statev1.InitInstance) judge.StepInput {
 	return judge.StepInput{EventTime: c.GetEventTime(), Stamp: provenance.Stamp(c.GetStamp())}
 }
 
-// versionWithModel returns the version for a new instance whose first step is to be judged. Unlike versionForNewInstance, it also refuses a
-// version that has no model. refused, if not empty, is why the catalog allows no new instance.
+// versionWithModel returns the version of a specification for a new instance whose first step is to be judged. It returns an error if the
+// version is not installed, was dropped, or has no model to judge by. The parameter refused, if not empty, is the catalog's reason for
+// allowing no new instance, and becomes the error.
 func (s *Shard) versionWithModel(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
 	version, err := s.versionForNewInstance(key, refused)
 	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
@@ -223,13 +227,15 @@ func refuseNoInitialState(version *judge.SpecVersionState) Result {
 	return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification %q has no transitions and so no initial state: name the state to begin in", version.Key.Name)
 }
 
-// recordForNewInstance returns a record with a new instance, which has no step yet. The caller stores it. old is the present record of the
-// identifier, or nil. The new one takes over its request window and positions, and its lost and missing steps for this specification.
+// recordForNewInstance returns a record with a new instance, which has no step yet. The caller stores it. The parameter old is the present
+// record of the identifier, or nil. The new record takes over its request window and positions and, as far as they may be meant for this
+// specification, its missing steps and the held steps that could not be applied.
 func (s *Shard) recordForNewInstance(key Key, old *judge.InstanceRecord, version *judge.SpecVersionState, meta rules.Data, eventClock bool) *judge.InstanceRecord {
 	next, live := judge.NewInstance()
 	next.Key, next.Incarnation, next.Spec = key, s.nextIncarnation(), version.Key
 	if old != nil {
-		// One entry may begin several instances with the identifier, one after another. Each needs its own incarnation.
+		// An incarnation comes from the index of the log entry, but one entry may begin several instances with the same identifier, one
+		// after another. Each needs its own incarnation.
 		next.Incarnation = max(next.Incarnation, old.Incarnation+1)
 		next.Window, next.Lost, next.Positions = old.Window, lostStepsFor(old, version.Key.Name), old.Positions
 	}
@@ -252,7 +258,8 @@ func lostStepsFor(r *judge.InstanceRecord, spec string) []*statev1.LostStepRecor
 	return slices.DeleteFunc(slices.Clone(r.Lost), func(l *statev1.LostStepRecord) bool { return !machine.SpecScope(l.GetSpecs()).Has(spec) })
 }
 
-// instanceBegan counts and reports an instance that has just got its first step, and adjusts the holds of the steps that waited for it.
+// instanceBegan counts and reports an instance that has just got its first step. Steps that were held for it before it began get the
+// timeout of its specification, or their holds end if they are meant for another.
 func (s *Shard) instanceBegan(rec *judge.InstanceRecord, state string) {
 	s.liveCount++
 	first := StepRef{Key: rec.Key, Incarnation: rec.Incarnation, Seq: 1}
@@ -260,9 +267,9 @@ func (s *Shard) instanceBegan(rec *judge.InstanceRecord, state string) {
 	s.adjustHoldsAtBeginning(rec)
 }
 
-// applyMock creates an instance in a given state. If the identifier has an instance already, the new one
-// replaces it. The mock counts as the initialisation and gets seq 1. The history of a mocked instance begins at
-// seq 2, so it is empty until the first step.
+// applyMock applies the command MockInstance, which creates an instance in any given state without judging how it got there. If the
+// identifier has an instance already, the new one replaces it. The command counts as the beginning and gets seq 1, but is no step of the
+// history, which stays empty until the step with seq 2.
 func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 	key := KeyOf(c.GetKey())
 	hash := requests.HashOf(requests.Mock, c.GetSpec(), c.GetState())
@@ -296,7 +303,7 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 		s.judge.CountInstanceEnd(rec, impact.Deleted)
 		s.liveCount--
 		next.Lost = nil
-		s.records.SetEnded(rec) // so that an erasure removes the old instance from the files
+		s.records.SetEnded(rec) // so that an erasure removes the replaced instance from the store's files too
 	}
 	next.Live.Seq, next.Live.State, next.Live.History.First, next.Live.Rules = 1, c.GetState(), 2, version.RuleSet.Unknown()
 	if s.machine.Level >= feature.Bounds {
@@ -361,13 +368,12 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 	if next.Live != nil && (c.GetIncarnation() == 0 || c.GetIncarnation() == next.Incarnation) &&
 		(c.GetLastSeq() == 0 || c.GetLastSeq() == next.Live.Seq) {
 		res.Deleted, res.Incarnation = true, next.Incarnation
-		// A seq of 0 in the window means that there was nothing to delete.
+		// The request window remembers which instance was deleted, for a retry. There, a seq of 0 means that there was nothing to delete.
 		done.Incarnation, done.Seq = next.Incarnation, next.Live.Seq
 		s.endInstance(next)
 	}
 	if c.GetRequestId() != "" {
-		// The window gets the request even if nothing was deleted: a late retry must not delete an instance that
-		// began in the meantime.
+		// The request window gets the request even if nothing was deleted: a late retry must not delete an instance that began since.
 		s.rememberRequest(&next.Window, done)
 	} else if !res.Deleted {
 		return Result{Value: res}
@@ -388,8 +394,9 @@ func (s *Shard) endInstance(rec *judge.InstanceRecord) {
 	s.liveCount--
 }
 
-// rememberInitRequest puts the request that began the live instance of rec back into a request window, if later steps have pushed it out.
-// next is the window that the identifier will have once the instance has ended. A late retry must not begin the instance again.
+// rememberInitRequest is called when the live instance of rec is about to end. It puts the request that began the instance back into the
+// request window, if later steps have pushed it out, so that a late retry does not begin the instance again. The parameter next is the
+// request window that the identifier will have afterwards.
 func (s *Shard) rememberInitRequest(rec *judge.InstanceRecord, next *requests.Window) {
 	inst := rec.Live
 	if _, ok := next.Find(inst.InitRequest); ok || inst.InitRequest == "" {
@@ -414,28 +421,32 @@ func refuseOutsideScope(rec *judge.InstanceRecord, specs []string) *Error {
 	if len(specs) == 0 || rec == nil || slices.Contains(specs, rec.Spec.Name) {
 		return nil
 	}
-	if rec.Spec.Name == "" && (len(rec.Lost)+len(rec.MissingBeforeInit) > 0 || rec.Positions != nil) { // the identifier has never had an instance
+	// The identifier has never had an instance, and its record only keeps positions, or steps that are missing or could not be applied. So
+	// it belongs to no specification.
+	if rec.Spec.Name == "" && (len(rec.Lost)+len(rec.MissingBeforeInit) > 0 || rec.Positions != nil) {
 		return nil
 	}
 	return NotYours(rec.Key, specs)
 }
 
-// NotYours returns the error for a caller that may not touch the instance key, because its grants are only for other specifications, specs.
+// NotYours returns the error for a caller that may not touch the instance with the given key, because its grants are only for other
+// specifications, which the parameter specs lists.
 func NotYours(key Key, specs []string) *Error {
 	return Errorf(typesv1.Reason_REASON_PERMISSION_DENIED,
 		"the instance %q in the namespace %q belongs to a specification that the caller has no role for: its grants name only %s. An admin gives grants with `spex token create`",
 		key.ID, key.Namespace, strings.Join(specs, ", "))
 }
 
-// storeStep judges the transition t at the end of the history, stores the record and returns the response. It is for steps that need no
-// insertion point, such as a beginning or an implied step. If it refuses the step, it has not changed the record.
+// storeStep judges the transition t at the end of an instance's history, stores the record and returns the response. It is for steps whose
+// rank need not be looked for, such as a beginning or an implied step. If it refuses the step, it has not changed the record.
 func (s *Shard) storeStep(rec *judge.InstanceRecord, version *judge.SpecVersionState, t model.Transition, req judge.StepRequest) Result {
 	p := s.pipelineFor(rec, version, nil)
 	return p.finish(p.judgeLast(t, &req), &req)
 }
 
-// reorderIfFaulty judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults.
-// It returns the steps of which it has withdrawn a finding.
+// reorderIfFaulty judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults. The
+// parameter why says what has prompted the search, such as a new step or a missed deadline. It returns the sequence numbers of the steps of
+// which it has withdrawn a finding.
 func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVersionState, why judge.OrderSearchTrigger) (withdrawn []uint64) {
 	in := rec.Live
 	if !s.judge.ReordersSteps(version, in) || !in.History.Has(in.Seq) || !in.History.At(in.Seq).Replayable() {
@@ -453,8 +464,8 @@ func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVe
 	return s.judge.CommitRevision(rec, revision)
 }
 
-// nextIncarnation returns the lowest incarnation for an instance that begins in the current entry. That is the entry's index, plus an
-// offset after a restore, so that no incarnation of the backup is used again.
+// nextIncarnation returns the lowest incarnation number for an instance that begins in the current log entry. That is the entry's index,
+// plus an offset after a restore, so that no incarnation of the backup is used again.
 func (s *Shard) nextIncarnation() uint64 {
 	return s.restore.State.GetIncarnationsFrom() + s.machine.Index
 }

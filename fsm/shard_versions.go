@@ -18,13 +18,15 @@ import (
 // lacking.
 type SpecStatus struct {
 	Key SpecKey
-	// Installed is set if the shard has the definition. A shard may know the mode of a version's model before that.
+	// Installed is set if the shard has the version's definition: its transitions and rules. A shard may know the mode of the version's
+	// model before that.
 	Installed bool
-	// Mode is the mode of the model, and ModeRevision the catalog's number for the change that set it.
+	// Mode is the mode of the version's model, such as learning or sealed. ModeRevision is the catalog's number for the change that set it.
 	Mode         typesv1.ModelMode
 	ModeRevision uint64
 	ModelVersion uint64
-	// Followed is set when the shard has the frontier table of the version, with which it follows runs through the specification.
+	// Followed is set if the shard can follow runs through this version of the specification: it has the table that says how each action
+	// moves the frontier of a run.
 	Followed bool
 	// Dropped is set if the shard has dropped the version, and only remembers that it did.
 	Dropped bool
@@ -32,19 +34,20 @@ type SpecStatus struct {
 	Learned int
 	// Accepted counts the transitions that, as far as the shard knows, a person has accepted into the model.
 	Accepted int
-	// rolloutBegan is when the ended rollout began that the shard keeps with the version, and is 0 if it keeps none.
+	// rolloutBegan identifies the ended rollout that the shard keeps with this version, for steps from during the rollout that arrive late.
+	// It is the time at which that rollout began, or 0 if the shard keeps none.
 	rolloutBegan int64
 }
 
-// Behind reports whether the shard's copy of the model lacks transitions or acceptances that the catalog's model, m, has. The leader then
-// proposes what Catalog.ModelContent returns.
+// Behind reports whether the shard's copy of a version's model lacks transitions, or a person's acceptance of transitions, that the
+// catalog's model m has. The shard's leader then proposes the model's content (Catalog.ModelContent) to its log.
 func (s SpecStatus) Behind(c *Catalog, m ModelStatus) bool {
 	return s.Installed && (s.ModelVersion < m.Version || s.ModelVersion == m.Version && s.Accepted < m.Accepted && c.Cluster().FeatureLevel >= LevelLookup)
 }
 
-// LackedRollout is for Spex's own use. A shard keeps an ended rollout with the version after it, since steps from during the rollout may
-// still arrive. LackedRollout returns that rollout if the catalog has it and the shard does not, and nil otherwise. It is the rollout that
-// the version has ended or, for a rollout version, that its old version has ended. Only Key need be set for a version that the shard lacks.
+// LackedRollout returns an ended rollout that the catalog has for this version and the shard still lacks, or nil. It is for Spex's own use.
+// A shard keeps an ended rollout with the version that ended it, since steps from during the rollout may still arrive. A rollout version,
+// in turn, gets the earlier rollout that its old version ended. If the shard lacks the version, only s.Key need be set.
 func (s SpecStatus) LackedRollout(c *Catalog) *statev1.EndedRollout {
 	return catalog.EndedRolloutAfter(&c.catalogMachine, s.Key, s.rolloutBegan)
 }
@@ -99,9 +102,9 @@ func (s *Shard) hasVersionOf(key SpecKey) bool {
 	return false
 }
 
-// versionForNewInstance returns the version with which a new instance is to begin, or an error if it is not installed or was dropped.
-// refused, if not empty, is why the catalog allows no new instance, and becomes the error. The caller must first check whether the request
-// was applied before: a retry gets its first response, even if the version was retired later.
+// versionForNewInstance returns the version of a specification with which a new instance is to begin, or an error if it is not installed or
+// was dropped. The parameter refused, if not empty, is the catalog's reason for allowing no new instance, and becomes the error. The caller
+// must first check whether the request was applied before: a retry gets its first response, even if the version was retired later.
 func (s *Shard) versionForNewInstance(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
 	if refused != "" {
 		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", refused)
@@ -118,7 +121,8 @@ func (s *Shard) versionForNewInstance(key SpecKey, refused string) (*judge.SpecV
 
 // DropResult is the result of the command DropSpecification, which removes a retiring version of a specification from a shard.
 type DropResult struct {
-	// Dropped is false while something on the shard refers to the version.
+	// Dropped is set if the shard has dropped the version, now or earlier. It is false while something on the shard, such as an instance,
+	// refers to the version.
 	Dropped bool
 }
 
@@ -128,7 +132,7 @@ type DropResult struct {
 // refers to it, and reports this to the catalog. When all shards have done so, the catalog removes it.
 //
 // The shard remembers that it has dropped the version, even if it never had it, so that no leader installs it there later. applyDrop also
-// forgets the drops that are older than the request window: every request that could name their versions is too old by then.
+// forgets the versions that were dropped longer ago than request ids are remembered: every request that could name them is too old by then.
 func (s *Shard) applyDrop(c *statev1.DropSpecification) Result {
 	key := SpecKeyOf(c.GetSpec())
 	if key.Version == 0 {
@@ -189,8 +193,9 @@ func (s *Shard) needsVersion(version *judge.SpecVersionState) bool {
 	return needed
 }
 
-// forgetDeletedSpec frees what the shard has counted for a specification that was deleted at deletedAt, if the version that it has just
-// dropped was the last one here. Deviations from after the deletion stay, since they are still listed.
+// forgetDeletedSpec frees what the shard has counted for a specification that was deleted at the time deletedAt. The parameter dropped
+// names the version that the shard has just dropped; nothing is freed while it has other versions of the specification. Deviations from
+// after the deletion stay, since they are still listed.
 func (s *Shard) forgetDeletedSpec(dropped SpecKey, deletedAt int64) {
 	if s.hasVersionOf(dropped) {
 		return
@@ -212,10 +217,10 @@ func (s *Shard) HasOldTombstones(now time.Time) bool {
 // installing the version again.
 type droppedVersion struct {
 	key SpecKey
-	// at is when the shard dropped the version. It is never 0.
+	// at is when the shard dropped the version, in Unix nanoseconds. It is never 0.
 	at int64
-	// mode and modeRevision are the mode of the version's model, and the number of its last change. They stay up to date, since a seal
-	// waits for every shard.
+	// mode is the mode of the version's model, such as learning or sealed, and modeRevision the catalog's number for its last change. They
+	// are kept up to date even for a dropped version, since a seal waits until every shard has acknowledged that number.
 	mode         typesv1.ModelMode
 	modeRevision uint64
 }
@@ -230,8 +235,8 @@ func (d droppedVersion) snapshotRecord() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Spec{Spec: rec}}
 }
 
-// droppedVersions has the versions that a shard has dropped, in the order of their keys. Every shard has an entry for each version that the
-// cluster has retired within the request window, so an entry must be small.
+// droppedVersions has the versions of specifications that a shard has dropped, in the order of their keys. Every shard has an element for
+// each version that the cluster has retired in the time for which request ids are remembered, so an element must be small.
 type droppedVersions struct {
 	sorted.Tree[droppedVersion]
 }
@@ -240,7 +245,7 @@ func newDroppedVersions() droppedVersions {
 	return droppedVersions{machine.NewTree(func(a, b droppedVersion) bool { return a.key.Compare(b.key) < 0 })}
 }
 
-// find returns the entry of a version, and whether the version was dropped.
+// find returns what the shard remembers of a dropped version of a specification, and false if it remembers no such version.
 func (all droppedVersions) find(key SpecKey) (droppedVersion, bool) {
 	return all.Get(droppedVersion{key: key})
 }
@@ -253,7 +258,7 @@ func (all droppedVersions) refusal(key SpecKey) *Error {
 	return Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "version %d of the specification %q is retired: use a newer one", key.Version, key.Name)
 }
 
-// expire forgets the versions that were dropped at the time through or before.
+// expire forgets the versions of specifications that were dropped no later than the parameter through, a time in Unix nanoseconds.
 func (all droppedVersions) expire(through int64) {
 	var old []droppedVersion
 	for d := range all.Scan {

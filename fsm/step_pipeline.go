@@ -21,9 +21,9 @@ import (
 // refused. A step at the end of the history is judged in the instance itself. Any other is judged in a draft, which replaces the instance
 // only if the replay succeeds.
 //
-// Take unpaid --[pay]-> paid --[pack]-> packed, and an unpaid order. "pack, at 10:02" arrives: its insertion point is atEnd, and there it
-// is forbidden. Then "pay, at 10:01" arrives: its insertion point is beforeSteps. judgeAt replays pay and pack in a draft, reviseOthers
-// commits that revision and so withdraws the finding of pack, and acknowledge responds that pay is allowed.
+// Take unpaid --[pay]-> paid --[pack]-> packed, and an unpaid order. "pack, at 10:02" arrives: its insertion point is the end of the
+// history, and there it is forbidden. Then "pay, at 10:01" arrives: its insertion point is before pack. The pipeline replays pay and pack
+// in a draft (judgeAt), commits that revision and so withdraws the finding of pack (reviseOthers), and responds that pay is allowed.
 type stepPipeline struct {
 	shard *Shard
 	judge *judge.Judge
@@ -32,13 +32,14 @@ type stepPipeline struct {
 	rec     *judge.InstanceRecord
 	in      *judge.Instance
 	version *judge.SpecVersionState
-	// cmd is the command of the step. It is nil for a step that needs no insertion point, such as a beginning.
+	// cmd is the command of the step. It is nil for a step whose rank need not be looked for, such as a beginning or an implied step.
 	cmd *statev1.Step
-	// omits says what the feature level of the log entry leaves out.
+	// omits says which parts of the pipeline are skipped because the log entry has an earlier feature level.
 	omits legacySkippedFeatures
 }
 
-// pipelineFor returns the pipeline for one request to the live instance of rec. c is nil if the step needs no insertion point.
+// pipelineFor returns the pipeline for one request to the live instance of rec. c is the command of the step, or nil if the step's rank
+// need not be looked for, as for a beginning.
 func (s *Shard) pipelineFor(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step) stepPipeline {
 	return stepPipeline{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo, rec: rec, in: rec.Live, version: version, cmd: c, omits: omissionsAt(s.machine.Level)}
 }
@@ -50,8 +51,9 @@ func (p *stepPipeline) take(req *judge.StepRequest) Result {
 	// 1. Gather the evidence of when the step happened: its event time, row version, position and causes (step_pipeline_insertion.go).
 	req.OrderEvidence = p.gatherEvidence(req)
 
-	// 2. If the instance has missing steps, that evidence may correct their spans of time (step_pipeline_insertion.go). If this step was
-	// counted as a cause that never came, it leaves that count afterwards (missing_steps.go).
+	// 2. If the instance has missing steps, the new step's row version and time may correct until when they may have happened
+	// (step_pipeline_insertion.go). If the shard has counted the new step as a cause that never came, it takes that back once the step is
+	// stored (missing_steps.go).
 	if missingBefore := p.in.Missing; len(missingBefore) > 0 {
 		p.fitMissingStepsToVersions(req)
 		defer p.shard.missingSteps().uncountArrivedCause(p.rec, missingBefore, p.cmd.GetRequestId())
@@ -63,71 +65,74 @@ func (p *stepPipeline) take(req *judge.StepRequest) Result {
 	// 4. Judge the step there: at the end of the history (this file), or at an earlier rank, by a replay (step_pipeline_late.go).
 	judged := p.judgeAt(at, *req)
 
-	// 5. If the step cannot go there, as when no replay reaches that far back, try the next best point (step_pipeline_insertion.go).
+	// 5. If the step cannot go to its insertion point, as when no replay reaches that far back, try the next best one
+	// (step_pipeline_insertion.go).
 	for judged.needsInsertionPoint {
 		at = p.fallBack(at, *req)
 		judged = p.judgeAt(at, *req)
 	}
 
-	// 6. Revise the verdicts of the other steps: commit the replay, or look for an order with fewer faults (this file).
+	// 6. Revise the verdicts of the other steps: commit the replay of a late step, or look for an order with fewer faults (this file).
 	withdrawn := p.reviseOthers(&judged)
 
 	// 7. Store the record, remember the request for a retry, and respond (this file).
 	return p.acknowledge(&judged, withdrawn, req)
 }
 
-// finish revises the other steps, stores the record and responds, for a request that was judged without a search for its insertion point.
-// These are the last two stages of take.
+// finish runs the last stages of the pipeline for a request that was judged without looking for its insertion point, such as a beginning:
+// it revises the verdicts of the other steps, stores the record and responds.
 func (p *stepPipeline) finish(judged insertionResult, req *judge.StepRequest) Result {
 	withdrawn := p.reviseOthers(&judged)
 	return p.acknowledge(&judged, withdrawn, req)
 }
 
-// insertionResult is the result of judging a request at one insertion point. It is one of four: a step (seq is set), no step (only effect says
-// why), a refusal (refused is set), or nothing yet (needsInsertionPoint is set).
+// insertionResult is the result of judging a request at one insertion point in the history of its instance. It is one of four: a step (seq
+// is set), no step (only effect says why), a refusal (refused is set), or nothing yet (needsInsertionPoint is set).
 //
-// For example, a pay in order gives its new seq, and a late pay gives its seq and a revision. A record that repeats the state of its
-// instance gives seq 0 and judge.EffectUnchanged.
+// For example, a pay in order gives its new seq, and a late pay gives its seq and a revision. A source's record that only repeats the state
+// of its instance gives seq 0 and judge.EffectUnchanged.
 type insertionResult struct {
-	// needsInsertionPoint is set if the step could not go to the point that was tried, so that take must try another.
+	// needsInsertionPoint is set if the step could not go to the point in the history that was tried, so that the pipeline must try
+	// another.
 	needsInsertionPoint bool
 	refused             *Error
 	// seq is the sequence number of the request's step, and 0 if the request is no step.
 	seq    uint64
 	effect judge.ObservationEffect
 
-	// revision is the replay that has the step at its rank, and nil for a step at the end of the history. Until reviseOthers commits it,
-	// the instance is unchanged.
+	// revision is the result of the replay that has put the step at its rank, and nil for a step at the end of the history. The instance is
+	// unchanged until the pipeline commits it (stepPipeline.reviseOthers).
 	revision *judge.HistoryRevision
 
-	// movable is set for a step at the end that a search may still give another rank. For such a step, orderWasUnproved says whether the
-	// instance had an unknown order or was overdue before it, and faulty whether the step or its implied step is at fault.
+	// movable is set for a step at the end of the history that a search for a better order may still give another rank. For such a step,
+	// faulty says whether it or its implied step is at fault. orderWasUnproved says whether, before the step, the instance was overdue or
+	// was spared a fault only because the order of its steps is not proved.
 	movable, orderWasUnproved, faulty bool
-	// afterForbidden is set for a step at the end whose implied step is forbidden.
+	// afterForbidden is set for the step of an observation, at the end of the history, if the implied step before it is forbidden.
 	afterForbidden bool
 
-	// rowsRecorded is set if the instance has recorded the observation's row key and its links to other instances. backfillFindings has
-	// what the rules have found in the backfill of an observation that is no step.
+	// rowsRecorded is set if the instance has already recorded the observation's row key, by which a database row counts only once, and its
+	// links to other instances. backfillFindings has what the rules have found in the backfill of an observation that is no step.
 	rowsRecorded     bool
 	backfillFindings []*typesv1.Finding
 }
 
-// refusedStep returns the outcome of a request that is refused with err.
+// refusedStep returns the result for a request that is refused with err.
 func refusedStep(err *Error) insertionResult { return insertionResult{refused: err} }
 
-// notInserted returns the outcome of a step that needs another insertion point.
+// notInserted returns the result for a step that could not go to the insertion point that was tried, and needs another.
 func notInserted() insertionResult { return insertionResult{needsInsertionPoint: true} }
 
-// noStep returns the outcome of a request that adds no step to the history, and has the given effect instead.
+// noStep returns the result for a request that adds no step to the history, and has the given effect instead.
 func noStep(effect judge.ObservationEffect) insertionResult { return insertionResult{effect: effect} }
 
-// stepInRevision returns the outcome of a request that is the step seq of a revision which is yet to be committed.
+// stepInRevision returns the result for a request that a replay has judged as the step seq. The revision is yet to be committed.
 func stepInRevision(revision *judge.HistoryRevision, seq uint64) insertionResult {
 	return insertionResult{revision: revision, seq: seq}
 }
 
-// judgeAt judges a request at an insertion point, by the method for the point's kind. It works on a copy of req, so that the caller can try
-// another point with the evidence as it was gathered.
+// judgeAt judges a request at one insertion point in the history, such as its end, or before the steps that happened later. It works on a
+// copy of req, so that the caller can try another point with the request's order evidence unchanged.
 func (p *stepPipeline) judgeAt(at insertionPoint, req judge.StepRequest) insertionResult {
 	req.OrderEvidence = at.evidence
 	if at.byTime {
@@ -167,7 +172,8 @@ func (p *stepPipeline) judgePlainAtEnd(req *judge.StepRequest) insertionResult {
 // has not changed the record.
 func (p *stepPipeline) judgeLast(t model.Transition, req *judge.StepRequest) (judged insertionResult) {
 	in := p.in
-	// The step may meet a deadline for which the instance has left the order by time, or for which no other order was better.
+	// If the instance is overdue, or is spared a fault only by an unproved order, the new step may change which order is best: it may meet
+	// a deadline for which steps were ranked against their times, or which no other order could meet.
 	judged.orderWasUnproved = in.OrderUnknown || in.ReportedOverdue()
 	if err := p.judge.JudgeStep(p.rec, p.version, t, *req); err != nil {
 		return refusedStep(err)
@@ -212,8 +218,9 @@ func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) insertionResul
 	return p.judgePlanned(steps, *req)
 }
 
-// judgePlanned adds the steps that an observation means to the end of the history. The last step gets the data and the request id, and the
-// outcome is about it. The others are stored at once. A backfill is applied after the first step. steps must not be empty.
+// judgePlanned adds the steps that one observation means, such as an implied step and the observed one, to the end of the history. The last
+// of them gets the data and the request id, and the result is about it. The others are stored at once. A backfill is applied after the
+// first step. The parameter steps must not be empty.
 func (p *stepPipeline) judgePlanned(steps []judge.StepFromObservation, req judge.StepRequest) insertionResult {
 	evidence := req.OrderEvidence
 	for _, st := range steps[:len(steps)-1] {
@@ -229,8 +236,9 @@ func (p *stepPipeline) judgePlanned(steps []judge.StepFromObservation, req judge
 	return p.judgeLast(last.T, &req)
 }
 
-// judgeWithRows judges an observation that has a backfill, a row key or links to other instances, and records these in the instance. steps
-// are the steps that it means at the end of the history, if any. novelty says whether the instance has had its row key before.
+// judgeWithRows judges an observation that has a backfill, a row key (by which a database row counts only once) or links to other
+// instances, and records these in the instance. The parameter steps has the steps that the observation means at the end of the history, if
+// any. novelty says whether the instance has had the row key before.
 func (p *stepPipeline) judgeWithRows(steps []judge.StepFromObservation, novelty rows.Novelty, req *judge.StepRequest) (judged insertionResult) {
 	rec, in, version, o := p.rec, p.in, p.version, p.cmd.GetObservation()
 	var found []*typesv1.Finding
@@ -256,8 +264,8 @@ func (p *stepPipeline) judgeWithRows(steps []judge.StepFromObservation, novelty 
 	return judged
 }
 
-// dropMaybeRepeated drops a step that the instance may have had already, and counts it as not checked. The totals of its action become
-// unknown.
+// dropMaybeRepeated drops a step that is to count only once for its database row, if the shard cannot tell whether the instance has had
+// that row already. The step counts as not checked, and the totals that rules keep for its action become unknown.
 func (p *stepPipeline) dropMaybeRepeated() insertionResult {
 	in, action := p.in, p.cmd.GetAction()
 	in.Rows.RecordDropped(action)
@@ -286,8 +294,8 @@ func (p *stepPipeline) reviseOthers(judged *insertionResult) (withdrawn []uint64
 	return withdrawn
 }
 
-// acknowledge stores the outcome of a judged request, remembers it for a retry, and returns the response. withdrawn has the sequence
-// numbers of the steps of which the request has withdrawn a finding.
+// acknowledge is the last stage of the pipeline: it stores what a judged request has changed, remembers the request for a retry, and
+// returns the response. withdrawn has the sequence numbers of the steps of which the request has withdrawn a finding.
 func (p *stepPipeline) acknowledge(judged *insertionResult, withdrawn []uint64, req *judge.StepRequest) (res Result) {
 	switch {
 	case judged.refused != nil:
@@ -356,17 +364,18 @@ func (p *stepPipeline) addBackfillFindings(answer *StepResult, found []*typesv1.
 	}
 }
 
-// legacySkippedFeatures says what the pipeline of a step leaves out for a log entry of an earlier feature level, whose results must never change.
-// At the newest level, no field is set.
+// legacySkippedFeatures says what the pipeline of a step leaves out for a log entry of an earlier feature level, whose results must never
+// change. At the newest level, no field is set.
 type legacySkippedFeatures struct {
-	// misdating: an event time from before the beginning of the instance is believed.
+	// misdating is set if the pipeline believes an event time from before the beginning of the instance, and does not flag it as wrong.
 	misdating bool
-	// missingSteps: a dropped step is not recorded as missing (see legacyDropStep), and a late step is taken at the end even if it could
-	// make a correct instance deviate there.
+	// missingSteps is set if the pipeline does not record a late step that it drops as a missing step, and takes a late step at the end of
+	// the history even if it could make a correct instance deviate there.
 	missingSteps bool
-	// rowGaps: the row keys of an instance do not record the gap before a resync.
+	// rowGaps is set if a resync does not record in the instance that database rows may have come unseen during the source's gap.
 	rowGaps bool
-	// sharing: the positions of an instance do not record that it also has steps without a position.
+	// sharing is set if an instance that gets steps from a source does not record that a program sends it steps too. At later levels, that
+	// keeps a re-ingest from replacing the instance.
 	sharing bool
 }
 
@@ -380,8 +389,8 @@ func omissionsAt(level uint32) legacySkippedFeatures {
 	}
 }
 
-// legacyDropStep makes the rules stop relying on what a dropped step would have changed. It is for the levels below feature.MissingSteps,
-// which cannot record the step as missing.
+// legacyDropStep is called for a late step that is dropped because it cannot get its rank. It makes the rules stop relying on what the step
+// would have changed. It is for the levels below feature.MissingSteps, which cannot record the step as missing.
 func (p *stepPipeline) legacyDropStep(req *judge.StepRequest) {
 	actions := []string{p.cmd.GetAction()}
 	if p.cmd.GetAction() == "" {

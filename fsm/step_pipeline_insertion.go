@@ -17,55 +17,62 @@ import (
 // insertionPoint says where in the history of its instance a new step belongs, with all that is needed to judge the step there, or to fall
 // back to the next best point. Finding one changes neither the instance nor the request.
 //
-// Take a history with pack at 10:02. For "ship, at 10:03" the kind is atEnd. For "pay, at 10:01" it is beforeSteps, and overtaken has the
-// rank of pack. If no replay reaches that rank, the next point is unreachable: pay is then dropped, or goes atEnd if it does no harm there.
+// Take a history with pack at 10:02. "ship, at 10:03" belongs at the end (the kind atEnd). "pay, at 10:01" belongs before pack
+// (beforeSteps), and the point has the rank of pack. If no replay reaches that rank, the next point has the kind unreachable: pay is then
+// dropped, or goes to the end if it does no harm there.
 type insertionPoint struct {
 	kind insertionKind
 	// evidence is the order evidence that the step keeps in the history if it goes to this point.
 	evidence judge.OrderEvidence
-	// byTime is set if the time of the step decides its rank. mayReplay is set if the steps after that rank may be judged again.
+	// byTime is set if the new step is ranked by when it happened, and not by its arrival or as a missing step. mayReplay is set if the
+	// stored steps after its rank may be judged again.
 	byTime, mayReplay bool
-	// withinTolerance is set if the step is late by no more than the clocks may differ.
+	// withinTolerance is set if the new step is late by no more than the senders' clocks may differ, so that it may not be late at all.
 	withinTolerance bool
-	// crossesMigration is set if the replay would begin before a migration.
+	// crossesMigration is set if the new step happened before a step that was stored before the instance's last migration, so that a replay
+	// would have to cross that migration.
 	crossesMigration bool
-	// precedesFault is set if the kind is unreachable because the step may have happened before a faulty step that no replay can move.
+	// precedesFault is set if the new step cannot get its rank (the kind unreachable) because it may have happened before a faulty step
+	// that no replay can move.
 	precedesFault bool
-	// untimed says whether steps without an event time have overtaken the step.
+	// untimed says, for a step from a source, whether programs have sent steps without an event time between the time at which it happened
+	// and its arrival. Its order with these steps is unknown.
 	untimed untimedStepConflict
-	// overtaken has the stored steps that the new step comes before. If no replay reaches them, it will do to replay the steps after
-	// nearerSavedState, which may be nil.
+	// overtaken describes the stored steps that are replayed with the new one, as a rule those that happened later. nearerSavedState is
+	// nil, or a later saved state at which a shorter replay may begin if the first fails. Only a step that was missing has one.
 	overtaken        judge.OvertakenSteps
 	nearerSavedState *statev1.SavedState
-	// sameEvent is the stored step that tells of the same event, if there is one.
+	// sameEvent names the stored step that tells of the same event as the new one, if there is such a step.
 	sameEvent sameEventStep
-	// missingStep is the entry that has recorded the step as missing, or nil if there is none.
+	// missingStep is set if the instance has recorded the new step as missing, before it arrived after all. It describes that entry.
 	missingStep *judge.ArrivedMissingStep
 }
 
-// insertionKind is the kind of an insertion point, which decides how a step is judged there. The kinds are in the order in which
-// findInsertionPoint tries them.
+// insertionKind says where a new step goes in the history of its instance, which decides how it is judged. The kinds are roughly in the
+// order in which the pipeline tries them.
 type insertionKind uint8
 
 const (
-	// atMissingStep: the step was recorded as missing, and belongs where that entry lies.
+	// atMissingStep: the instance has recorded the new step as missing, and the step takes the rank of that missing step.
 	atMissingStep insertionKind = iota + 1
 	// asBeginning: the request says or implies that it begins the instance, although that exists already.
 	asBeginning
-	// asSameEvent: a step of the history tells of the same event. The two become one step, which is judged again.
+	// asSameEvent: a step of the history tells of the same event as the new request. The two become one step, which is judged again.
 	asSameEvent
-	// besideSameEvent: a step of the history tells of the same event, but cannot be judged again. The request adds no step.
+	// besideSameEvent: a step of the history tells of the same event as the new request, but cannot be judged again. The request adds no
+	// step.
 	besideSameEvent
-	// beforeSteps: the step happened before some steps of the history.
+	// beforeSteps: the new step is late. It happened before some steps of the history, which a replay judges again after it.
 	beforeSteps
-	// unreachable: the step may have happened before some stored steps, but no replay can put it there.
+	// unreachable: the new step may have happened before some stored steps, but no replay can put it there. It is dropped, or goes to the
+	// end of the history if it does no harm there.
 	unreachable
-	// atEnd: the step happened last, or counts as if it had.
+	// atEnd: the new step goes to the end of the history, since it happened last, or counts as if it had.
 	atEnd
 )
 
-// findInsertionPoint returns the best insertion point for the step of a request: that of its entry if the step was missing, or else the one
-// that its order evidence gives. It changes neither the instance nor the request.
+// findInsertionPoint returns the best point in the history for the step of a request. If the instance has recorded the step as missing,
+// that is where the missing step lies. Otherwise the order evidence decides. It changes neither the instance nor the request.
 func (p *stepPipeline) findInsertionPoint(req *judge.StepRequest) (at insertionPoint) {
 	if missingStep := p.missingStepFor(req); missingStep != nil {
 		at = p.insertionAtMissingStep(missingStep, req)
@@ -76,8 +83,8 @@ func (p *stepPipeline) findInsertionPoint(req *judge.StepRequest) (at insertionP
 	return at
 }
 
-// insertionByEvidence returns the insertion point that the order evidence gives a step which has no entry as a missing step. A step without
-// evidence goes to the end, unless a stored step tells of the same event.
+// insertionByEvidence returns the insertion point that its order evidence gives a step which the instance does not list as missing. A step
+// without evidence goes to the end, unless a stored step tells of the same event.
 func (p *stepPipeline) insertionByEvidence(req *judge.StepRequest) (at insertionPoint) {
 	at.kind, at.evidence = atEnd, req.OrderEvidence
 	at.sameEvent, at.untimed = p.compareWithUntimed(req)
@@ -90,11 +97,14 @@ func (p *stepPipeline) insertionByEvidence(req *judge.StepRequest) (at insertion
 	}
 	at.byTime = true
 	o, learned := p.cmd.GetObservation(), !p.judge.LooksUp(p.version)
-	if learned && o.GetReading() != nil { // Shard.isTooFarBehind has decided that the record is not too late
+	// A learned model keeps the order of arrival. A source's record that is too late for that, by the limits of its mapping, was dropped
+	// before it came here (Shard.isTooFarBehind).
+	if learned && o.GetReading() != nil {
 		at.evidence = judge.OrderEvidence{}
 		return at
 	}
-	at.mayReplay = !learned && !p.judge.ChangesRuleState(p.version, p.in, o.GetPast()) // a replay would not know of the change
+	// No replay is possible for a learned model, or if the request's backfill changes the rule state: a replay would lose that change.
+	at.mayReplay = !learned && !p.judge.ChangesRuleState(p.version, p.in, o.GetPast())
 	if at.mayReplay && p.claimsBeginning(req) {
 		at.kind = asBeginning
 		return at
@@ -102,8 +112,8 @@ func (p *stepPipeline) insertionByEvidence(req *judge.StepRequest) (at insertion
 	return p.insertionAmongSteps(at, req)
 }
 
-// insertionAmongSteps completes the insertion point at for a step that comes after the beginning. It looks for a stored step of the same
-// event, and then for stored steps that happened later.
+// insertionAmongSteps completes an insertion point, the parameter at, for a step that is not the beginning of its instance. It looks for a
+// stored step of the same event, and then for stored steps that happened later.
 func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *judge.StepRequest) insertionPoint {
 	if at.mayReplay {
 		at = p.findSameEventStep(at, req)
@@ -132,8 +142,9 @@ func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *judge.StepReq
 	return at
 }
 
-// insertionOfLateStep completes the insertion point at for a step that happened before the stored steps in at.overtaken. when has the
-// step's times. The step's evidence keeps how far its clock may be wrong, if that is more than the specification's tolerance.
+// insertionOfLateStep completes an insertion point, the parameter at, for a step that happened before some stored steps, which at.overtaken
+// describes. The parameter when has the times of the new step. If its clock may be wrong by more than the specification's tolerance, its
+// order evidence records by how much.
 func (p *stepPipeline) insertionOfLateStep(at insertionPoint, when timeline.Step) insertionPoint {
 	at.kind = beforeSteps
 	at.evidence.Flags |= judge.ArrivedLate
@@ -179,13 +190,14 @@ func (p *stepPipeline) mayPrecedeFault(next *judge.Step) bool {
 	return false
 }
 
-// untimedStepConflict says whether a source's record was overtaken: a step without an event time arrived after the record had happened, and
-// before the record arrived. beyondTolerance is set if the clock tolerance does not cover that difference.
+// untimedStepConflict says whether a source's record has an unknown order with a step that a program has sent without an event time.
+// overtaken is set if such a step arrived after the record's event had happened, and before the record arrived. beyondTolerance is set if
+// it arrived longer after that event than clocks may differ.
 type untimedStepConflict struct{ overtaken, beyondTolerance bool }
 
-// compareWithUntimed relates a source's record to the stored steps that programs have sent without an event time, or such a step to the
-// stored records. It returns the stored step of the same event, if any, and whether steps without an event time have overtaken the record.
-// Both results are zero for any other request.
+// compareWithUntimed is for an instance that gets both records from a source, and steps without an event time from programs. It compares a
+// new request of either kind with the stored steps of the other. It returns the stored step of the same event, if any, and for a source's
+// record, whether steps without an event time have arrived since the record's event. Both results are zero for any other request.
 func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEventStep, by untimedStepConflict) {
 	rec, in, version := p.rec, p.in, p.version
 	ofService := !req.Sourced && req.EventTime == 0 && rec.Positions != nil
@@ -210,8 +222,9 @@ func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEve
 	return found, by
 }
 
-// scanUntimedSteps goes back through the steps without an event time that may have happened after next, the step of a source's record. It
-// returns the sequence number of the one that tells of the same event, or 0, and whether they have overtaken the record.
+// scanUntimedSteps compares a new step from a source, the parameter next, with the stored steps that have no event time and may have
+// happened after it. It returns the sequence number of the one that tells of the same event, or 0, and whether any of them arrived after
+// the new step had happened, so that their order is unknown.
 func (p *stepPipeline) scanUntimedSteps(next *judge.Step) (sameEvent uint64, by untimedStepConflict) {
 	in, version := p.in, p.version
 	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
@@ -220,7 +233,7 @@ func (p *stepPipeline) scanUntimedSteps(next *judge.Step) (sameEvent uint64, by 
 		if after < -version.TimeSettings.Tolerance {
 			break
 		}
-		if st.T.From == "" { // nothing comes before the beginning
+		if st.T.From == "" { // this is the beginning of the instance, before which no step can have happened
 			begins := p.cmd.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS && next.T.Action == ""
 			unmatched := by.overtaken && !st.HasFlag(judge.ReportedTwice|judge.FromSource)
 			if begins && unmatched && next.T.To == st.T.To {
@@ -233,7 +246,9 @@ func (p *stepPipeline) scanUntimedSteps(next *judge.Step) (sameEvent uint64, by 
 		}
 		near := after <= version.TimeSettings.Tolerance
 		moved := st.T.From != st.T.To
-		if moved || st.T.Action != next.T.Action { // two refunds give the same states and sums in either order
+		// Two steps with the same action that keeps the state, such as refunds, give the same states and sums in either order, so they are
+		// no conflict.
+		if moved || st.T.Action != next.T.Action {
 			by.overtaken = by.overtaken || after > 0
 			by.beyondTolerance = by.beyondTolerance || !near
 		}
@@ -246,7 +261,8 @@ func (p *stepPipeline) scanUntimedSteps(next *judge.Step) (sameEvent uint64, by 
 	return sameEvent, by
 }
 
-// missingStepFor returns the entry that has recorded the step of a request as missing, or nil if there is none.
+// missingStepFor looks for the step of a request among the missing steps of its instance. It describes the one that has now arrived, or
+// returns nil if there is none.
 func (p *stepPipeline) missingStepFor(req *judge.StepRequest) *judge.ArrivedMissingStep {
 	in, c := p.in, p.cmd
 	if len(in.Missing) == 0 {
@@ -257,7 +273,8 @@ func (p *stepPipeline) missingStepFor(req *judge.StepRequest) *judge.ArrivedMiss
 		like = in.Missing[i]
 	}
 	i := in.Missing.Find(like)
-	if i < 0 && in.Missing.Unnamed() && c.GetRequestId() != "" { // the action of a malformed step was unreadable
+	// A step that was refused as malformed may be listed as missing without its action, which was unreadable. Its request id finds it.
+	if i < 0 && in.Missing.Unnamed() && c.GetRequestId() != "" {
 		like = &statev1.MissingStep{Request: unnamedRequestHash(c.GetRequestId())}
 		i = in.Missing.Find(like)
 	}
@@ -265,15 +282,17 @@ func (p *stepPipeline) missingStepFor(req *judge.StepRequest) *judge.ArrivedMiss
 		return nil
 	}
 	late := in.Missing[i].Reason == missingstep.Cause || in.History.Has(in.Latest()) && req.Precedes(in.History.At(in.Latest()))
-	if !late && missingstep.OnlySameTime(in.Missing[i], like) && p.version.RuleSet.Counts(c.GetAction()) { // the postings of a transaction share a time
+	// An equal event time alone does not prove that the new step is the missing one, if rules count its action: the postings of one
+	// transaction all have the same time.
+	if !late && missingstep.OnlySameTime(in.Missing[i], like) && p.version.RuleSet.Counts(c.GetAction()) {
 		return nil
 	}
 	first := judge.FaultExcuser{Judge: p.judge, Version: p.version, Key: p.rec.Key, In: in}.FirstSeqAfterMissing(in.Missing[i])
 	return &judge.ArrivedMissingStep{Index: i, FirstFollowing: first, Followed: first <= in.Seq, Excused: in.Possible.GetExcused(), Late: late}
 }
 
-// insertionAtMissingStep returns the insertion point for a step that was missing and has arrived after all. If its entry can have mattered,
-// the replay begins at the oldest saved state in reach.
+// insertionAtMissingStep returns the insertion point for a step that was missing and has arrived after all. If stored steps may have
+// followed it, or a missing step has excused a fault, the history is replayed from the oldest saved state that a replay can reach.
 func (p *stepPipeline) insertionAtMissingStep(missingStep *judge.ArrivedMissingStep, req *judge.StepRequest) insertionPoint {
 	in := p.in
 	at := insertionPoint{kind: atMissingStep, evidence: req.OrderEvidence, missingStep: missingStep}
@@ -285,40 +304,47 @@ func (p *stepPipeline) insertionAtMissingStep(missingStep *judge.ArrivedMissingS
 	at.evidence.SetFlag(judge.ArrivedLate, missingStep.Late)
 	at.overtaken = judge.OvertakenSteps{LowestSeq: missingStep.FirstFollowing, Rank: in.FirstRankFrom(missingStep.FirstFollowing)}
 	saved := in.SavedStatesBefore(at.overtaken.Rank)
-	if len(saved) > 0 { // a saved state may have lost a deadline that the missing step has excused
+	// The replay begins at the oldest saved state, since a later one may lack a deadline that was dropped because the missing step may have
+	// met it.
+	if len(saved) > 0 {
 		at.overtaken = stepsAfterSavedState(saved[0])
 	}
-	if len(saved) > 1 { // the step itself may push the oldest state out of reach
+	// With the new step added, the oldest saved state may be too far back for a replay. The second oldest is then tried.
+	if len(saved) > 1 {
 		at.nearerSavedState = saved[1]
 	}
 	return p.findSameEventStep(at, req)
 }
 
-// stepsAfterSavedState returns all steps after a saved state as overtaken ones, so that a replay begins at that state.
+// stepsAfterSavedState describes all steps after a saved state as steps to judge again, so that a replay begins at that state.
 func stepsAfterSavedState(saved *statev1.SavedState) judge.OvertakenSteps {
 	return judge.OvertakenSteps{LowestSeq: judge.FirstSeqAfter(saved), Rank: saved.Seq + 1}
 }
 
-// fallBack returns the next best insertion point for a step that could not go to the one that was tried. No point comes twice, and
-// besideSameEvent and atEnd never fail, so the loop in take ends. req has the evidence as it was gathered. Unlike findInsertionPoint,
-// fallBack may change the instance: it may remove the entry of a missing step, or make an adoption final.
+// fallBack returns the next best insertion point for a step that could not go to the one that was tried. No point comes twice, and the last
+// resorts (the end of the history, or no step beside one of the same event) never fail, so the attempts end. req has its original order
+// evidence. fallBack may change the instance: it may remove a missing step that has arrived, or make an adoption final, so that no later
+// beginning replaces it.
 func (p *stepPipeline) fallBack(tried insertionPoint, req judge.StepRequest) insertionPoint {
 	next := tried
 	switch tried.kind {
 	case atMissingStep:
 		next = p.fallBackFromMissingStep(tried, &req)
-	case asBeginning: // the request is no beginning, or it also has a step
+	case asBeginning: // the request could not be the beginning, or it also means a step after the beginning
 		next = p.insertionAmongSteps(tried, &req)
 	case asSameEvent:
 		next.kind = besideSameEvent
 	case beforeSteps:
 		p.shard.makeAdoptionFinal(p.rec)
 		next.kind = unreachable
-		next.withinTolerance = tried.withinTolerance && !tried.crossesMigration // without the migration, the order by time would have been checked
-	case unreachable: // the step does no harm at the end
+		// If a migration has stopped the replay, the step counts as not checked even if it is only slightly late: without the migration,
+		// the order by time would have been checked.
+		next.withinTolerance = tried.withinTolerance && !tried.crossesMigration
+	case unreachable: // the step could not get its rank, and was not dropped, since it does no harm at the end
 		req.OrderEvidence = p.version.UninsertedEvidence(tried.evidence)
 		next = insertionPoint{kind: atEnd, evidence: req.OrderEvidence}
-		if tried.missingStep != nil { // nobody has looked yet for a same-event step without an event time
+		// A step that was missing has not been compared with the stored steps without an event time yet. One may tell of the same event.
+		if tried.missingStep != nil {
 			next = p.insertionByEvidence(&req)
 		}
 	}
@@ -326,9 +352,10 @@ func (p *stepPipeline) fallBack(tried insertionPoint, req judge.StepRequest) ins
 	return next
 }
 
-// fallBackFromMissingStep returns the next insertion point for a step that was missing, and could not be replayed where its entry lies. It
-// first tries a shorter replay. Then it removes the entry and goes by the step's evidence, unless missing steps have excused a finding that
-// cannot be judged again: the point is unreachable then.
+// fallBackFromMissingStep returns the next insertion point for a step that was missing and has arrived, if the replay with it has failed or
+// was not possible. It first tries a shorter replay. After that, the instance stops listing the step as missing, and the step's order
+// evidence decides. But if stored steps have followed, and missing steps have excused a fault, the step stays listed and gets no rank (the
+// kind unreachable), since that fault cannot be judged again.
 func (p *stepPipeline) fallBackFromMissingStep(tried insertionPoint, req *judge.StepRequest) insertionPoint {
 	switch {
 	case tried.nearerSavedState != nil:
@@ -341,8 +368,8 @@ func (p *stepPipeline) fallBackFromMissingStep(tried insertionPoint, req *judge.
 	return p.insertionByEvidence(req)
 }
 
-// removeMissingStep removes the entry of a missing step that has arrived, without judging the steps after it again. If there are such
-// steps, no later replay can cross them.
+// removeMissingStep takes a step that has arrived off the instance's list of missing steps, without judging the steps after it again. If
+// there are such steps, no later replay can cross them.
 func (p *stepPipeline) removeMissingStep(missingStep *judge.ArrivedMissingStep) {
 	in := p.in
 	if missingStep.Followed {
@@ -355,8 +382,8 @@ func (p *stepPipeline) removeMissingStep(missingStep *judge.ArrivedMissingStep) 
 	p.shard.storeRecord(p.rec)
 }
 
-// keepMissingStep keeps the entry of a missing step that has arrived, for the sake of the findings that it has excused. The entry loses the
-// hashes that identify its step, so no further step can remove it.
+// keepMissingStep leaves a step on the instance's list of missing steps although it has arrived, since the faults that it has excused
+// cannot be judged again. Its entry in the list loses the hashes that identify the step, so no further step can remove it.
 func (p *stepPipeline) keepMissingStep(missingStep *judge.ArrivedMissingStep) {
 	p.in.Missing = p.in.Missing.Anonymous(missingStep.Index)
 	p.shard.storeRecord(p.rec)
@@ -391,9 +418,10 @@ func (p *stepPipeline) gatherEvidence(req *judge.StepRequest) judge.OrderEvidenc
 	return dated.OrderEvidence
 }
 
-// fitMissingStepsToVersions corrects until when the missing steps with a row version may have happened, if the request has a row version
-// too. Such a missing step lies after the steps with lower versions, and before the first stored step with a higher one. Until those have
-// come, its only bound is the time at which it was reported, which may be long after the steps of a backlog.
+// fitMissingStepsToVersions uses the row version and the time of a new step to correct until when the instance's missing steps with a row
+// version may have happened. Such a missing step lies after the steps with lower versions, and before the first stored step with a higher
+// one. Until those have come, its only bound is the time at which it was reported as missing, which may be long after it happened if its
+// sender has a backlog.
 func (p *stepPipeline) fitMissingStepsToVersions(req *judge.StepRequest) {
 	if p.entry.Level < feature.OneStep || p.cmd.Version == nil || req.EventTime == 0 {
 		return

@@ -12,7 +12,7 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// judgeBefore judges a late step before the steps that happened after it, in a draft of its instance. The outcome has the revision, or asks
+// judgeBefore judges a late step before the steps that happened after it, in a draft of its instance. The result has the revision, or asks
 // for another insertion point if no replay is possible.
 func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) insertionResult {
 	if !at.mayReplay {
@@ -37,8 +37,9 @@ func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) in
 
 // The beginning of an instance may arrive after its first step, or from both a program and a source.
 
-// claimsBeginning reports whether a source's record says that it begins the instance, or implies that and is older than the instance's
-// adoption.
+// claimsBeginning reports whether a source's record for an existing instance should be tried as its beginning. It should if it says that it
+// begins the instance. It also should if its contents imply that, and it happened before the instance's adoption, which a true beginning
+// may still replace.
 func (p *stepPipeline) claimsBeginning(req *judge.StepRequest) bool {
 	if p.cmd.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS {
 		return true
@@ -48,7 +49,7 @@ func (p *stepPipeline) claimsBeginning(req *judge.StepRequest) bool {
 }
 
 // judgeAsBeginning judges an existing instance again, with a source's record as its beginning. If the record also means a step after the
-// beginning, the revision is committed at once, and the outcome asks for an insertion point for that step. It also asks for one if the
+// beginning, the revision is committed at once, and the result asks for an insertion point for that step. It also asks for one if the
 // record cannot be the beginning of this instance.
 func (p *stepPipeline) judgeAsBeginning(req *judge.StepRequest) insertionResult {
 	o := p.cmd.GetObservation()
@@ -71,20 +72,20 @@ func (p *stepPipeline) judgeAsBeginning(req *judge.StepRequest) insertionResult 
 }
 
 // A program and a source may both tell of one event. The two requests then make one step: the program knows the action, and the source
-// knows the rank. A step is merged with one other at most, so a second payment stays a second step.
+// knows when it happened. A step is merged with one other at most, so a second payment stays a second step.
 
 // sameEventStep names the stored step that tells of the same event as a new request, as when a service reports a payment and its database
 // shows the row as paid.
 type sameEventStep struct {
-	// seq is the sequence number of the stored step, and 0 if there is none.
+	// seq is the sequence number of the stored step that tells of the same event, and 0 if there is none.
 	seq uint64
 	// differs is set if the stored step and the request have different values in a field that the specification declares.
 	differs bool
 }
 
-// findSameEventStep looks for a stored step that tells of the same event as a request, and changes the insertion point at to that step. In
-// any case it flags in the point's evidence whether both a program and a source report on the instance, without which there is no such
-// step.
+// findSameEventStep looks for a stored step that tells of the same event as a request. It returns the given insertion point, changed to
+// that step if there is one. There can be one only if both a program and a source report on the instance. Whether they do is recorded in
+// the order evidence of the returned point, for the next step to look at.
 func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepRequest) insertionPoint {
 	in, version := p.in, p.version
 	before := in.LastWithEvidence()
@@ -100,7 +101,8 @@ func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepReque
 	stored := in.History.At(seq)
 	at.kind = asSameEvent
 	at.sameEvent = sameEventStep{seq: seq, differs: version.RuleSet.Differ(cmp.Or(next.T.Action, stored.T.Action), stored.Data, next.Data)}
-	crossesBarrier := version.RuleSet.Follows() && stored.HasFlag(judge.ReplayBarrier) // the merged step would let a replay cross the barrier
+	// If rules read previous values, a stored step that no replay may cross is not merged: the merged step would let a replay cross it.
+	crossesBarrier := version.RuleSet.Follows() && stored.HasFlag(judge.ReplayBarrier)
 	if seq == 1 || crossesBarrier {
 		at.kind = besideSameEvent
 	}
@@ -108,7 +110,7 @@ func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepReque
 }
 
 // judgeAsSameEvent merges a request with the stored step of the same event, in a draft of their instance, and judges the merged step. If
-// the replay fails, the outcome asks for another insertion point.
+// the replay fails, the result asks for another insertion point.
 func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *judge.StepRequest) insertionResult {
 	in, seq := p.in, at.sameEvent.seq
 	next := p.judge.RequestedStep(p.version, in, p.cmd, req)
@@ -134,13 +136,15 @@ func (p *stepPipeline) countIfDataDiffers(sameEvent sameEventStep) {
 }
 
 // judgeBesideSameEvent deals with a request whose same-event step cannot be judged again. It flags the stored step as reported twice, and
-// adds no second step. The request is dropped as not checked if its action might have had another verdict.
+// adds no second step. If the request names an action that the stored step does not vouch for, that action stays unjudged, so the request
+// counts as a dropped step that is not checked.
 func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRequest) insertionResult {
 	p.countIfDataDiffers(at.sameEvent)
 	st, action := *p.in.History.At(at.sameEvent.seq), p.cmd.GetAction()
 	st.Flags |= judge.ReportedTwice | judge.MixedReporters
 	checked := action == "" || action == st.T.Action
-	if st.Kind == judge.StepAdopted { // a later beginning turns the adoption into a step, which needs the data
+	// An adoption keeps the request's data: if the true beginning arrives later, the adoption becomes an ordinary step, which needs it.
+	if st.Kind == judge.StepAdopted {
 		st.Data, checked = p.judge.MergeData(st.Data, req.Data), len(p.version.TransitionsFor(action, st.T.To)) > 0
 	}
 	p.in.History.Set(at.sameEvent.seq, st)
@@ -153,8 +157,8 @@ func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRe
 
 // A late step that cannot get its rank is judged at the end if it does no harm there. Otherwise it is dropped, and counts as not checked.
 
-// judgeUninserted deals with a step whose insertion point is unreachable. It drops the step, or prepares the instance for taking it at the
-// end: the outcome then asks for another insertion point. If the step was recorded as missing, that entry stays.
+// judgeUninserted deals with a late step that no replay can put at its rank. It drops the step, or prepares the instance for taking it at
+// the end of the history: the result then asks for another insertion point. If the instance lists the step as missing, it goes on doing so.
 func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest) insertionResult {
 	judged := p.dropOrExcuse(req, at.withinTolerance)
 	if at.missingStep != nil {
@@ -164,11 +168,13 @@ func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest
 }
 
 // dropOrExcuse drops a late step that cannot get its rank and would do harm at the end of the history. Otherwise it withdraws the broken
-// rules that the step could explain, and asks for another insertion point. withinTolerance is set if the step is late by no more than the
-// clocks may differ.
+// rules that the step could explain, and asks for another insertion point, which will be the end. withinTolerance is set if the step is
+// late by no more than the senders' clocks may differ.
 func (p *stepPipeline) dropOrExcuse(req *judge.StepRequest, withinTolerance bool) insertionResult {
 	rec, version, c := p.rec, p.version, p.cmd
-	if version.RuleSet.Follows() && p.in.RepeatsEarlierState(c, req) { // at the end, it would pass for a step back to that state
+	// The late record only names the state that the instance had at the time. At the end of the history it would pass for a step back to
+	// that state.
+	if version.RuleSet.Follows() && p.in.RepeatsEarlierState(c, req) {
 		p.shard.applyLateSteplessData(version, rec, c, req)
 		return noStep(judge.EffectUnchanged)
 	}
@@ -190,8 +196,9 @@ func (p *stepPipeline) dropOrExcuse(req *judge.StepRequest, withinTolerance bool
 	return notInserted()
 }
 
-// misleadsAtEnd reports whether a late step that seems to fit at the end could make a correct instance deviate from there: it would
-// open a deadline whose step has come, or move an instance that may be in another state than it seems to be.
+// misleadsAtEnd reports whether a late step that seems to fit at the end of the history could make a correct instance deviate if it were
+// put there. It could by opening a deadline for a step that has come already, or by changing the state of an instance whose true state is
+// uncertain, after missing steps or a violation.
 func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *judge.StepRequest) bool {
 	in, version := p.in, p.version
 	table := p.judge.VersionForRequest(version, in, req).Table()
@@ -205,7 +212,9 @@ func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *judge.StepRequest)
 	}
 	_, forbidden := table.Find(t)
 	stays := t.From == t.To && forbidden == ""
-	if !table.HasState(t.From) { // a model may have several states for one of the specification
+	// A learned model may have states that the specification lacks, several for one of the specification's. The action then tells whether
+	// the step changes the state.
+	if !table.HasState(t.From) {
 		stays = t.From == t.To || !table.Moves(t.Action)
 	}
 	if stays {
