@@ -21,7 +21,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// This file has the names that fsm exports and another package declares. That package documents their fields and methods.
+// This file has the types, constants and functions that fsm exports on behalf of other packages. The package that declares a type documents
+// its fields and methods.
 
 // From package machine: what a shard and the catalog have in common.
 
@@ -58,10 +59,11 @@ type Slots = machine.Slots
 // AllSlots returns the range of all 16,384 slots.
 func AllSlots() Slots { return machine.AllSlots() }
 
-// ChildSlots returns the slots that a split gives to the new shard.
+// ChildSlots returns the slots, which are hash values of identifiers, that the split s moves from the parent shard to the new one.
 func ChildSlots(s *statev1.Split) Slots { return machine.ChildSlots(s) }
 
-// A Horizon returns up to which time all steps of a specification are stored, in Unix nanoseconds. Only earlier deadlines can pass.
+// A Horizon is a function that returns the watermark of a specification: the time, in Unix nanoseconds, up to which all its steps are
+// stored. Only earlier deadlines can pass.
 type Horizon = machine.Horizon
 
 // ErasureMark names the newest erasure of instances that a machine has applied, and the last log entry that may mention erased data.
@@ -69,13 +71,14 @@ type ErasureMark = machine.ErasureMark
 
 // Limits on the deviations of one version of a specification.
 const (
-	MaxDeviations = machine.MaxDeviations // distinct deviating transitions that a shard counts one by one
-	MaxPending    = machine.MaxPending    // deviations that the catalog has found harmless so far, and judges each new one with
+	MaxDeviations = machine.MaxDeviations // distinct deviating transitions that a shard or the catalog keeps
+	MaxPending    = machine.MaxPending    // deviations from a learned model that were found harmless; each new one is judged with them all
 )
 
 // From package judge: verdicts and their counts.
 
-// Outcome is the verdict of a step as users see it: its conformance, the proof or the origin of a forbidden step, and its findings.
+// Outcome is the verdict of a step as users see it: its conformance and its findings. For a forbidden step, it may also name the earlier
+// step that led to it, or show how the instance's path violates the specification.
 type Outcome = judge.Outcome
 
 // Findings is an immutable list of what rules and timeouts have found at one step. A nil pointer is the empty list.
@@ -95,13 +98,14 @@ type RuleActivity = judge.RuleActivity
 
 // Limits on the work for one step.
 const (
-	MaxFrontierPlaces = judge.MaxFrontierPlaces // nodes of the specification at which an instance may be; with more, it may be anywhere
+	MaxFrontierPlaces = judge.MaxFrontierPlaces // size of an instance's frontier; with more nodes, the judge assumes it may be anywhere
 	MaxReplayed       = judge.MaxReplayed       // stored steps that a late step can go before; more if these are only seconds old
 )
 
 // From package catalog: what the whole cluster must agree on.
 
-// CatalogResult is the value of a command that the catalog has applied: whether it changed anything, and the version that it led to.
+// CatalogResult says what a command did that the catalog has applied: whether it changed anything, and the version number that resulted,
+// such as that of a specification or of its model.
 type CatalogResult = catalog.CatalogResult
 
 // Cluster has the identity and the settings of the cluster.
@@ -140,7 +144,8 @@ type ModelStatus = catalog.ModelStatus
 // ReviewView is a person's decision to accept a deviating transition into a model, or to reject it.
 type ReviewView = catalog.ReviewView
 
-// JointTask has the deviations from one model that the catalog's leader must judge next, together with those found harmless so far.
+// JointTask has the deviations from one learned model that the catalog's leader must judge next. Each is judged together with those found
+// harmless so far, since they may violate the specification in combination.
 type JointTask = catalog.JointTask
 
 // Limits on reviews, in which a person accepts or rejects transitions.
@@ -155,9 +160,9 @@ const (
 const (
 	MaxDecisions   = catalog.MaxDecisions   // deviations of the cluster that somebody has triaged
 	MaxDeletions   = catalog.MaxDeletions   // deleted specifications whose deletion is remembered
-	MaxModelEvents = catalog.MaxModelEvents // changes in the history of one model
+	MaxModelEvents = catalog.MaxModelEvents // events, such as a seal or an import, in the history of one model
 	MaxWatermarks  = catalog.MaxWatermarks  // sources of one specification, each of which has a watermark
-	MaxMemos       = catalog.MaxMemos       // states that source connectors save for one specification (below feature level 10: namespace)
+	MaxMemos       = catalog.MaxMemos       // saved states of source connectors, per specification (below feature level 10: per namespace)
 )
 
 // From package callers: the audit log.
@@ -173,16 +178,16 @@ const FeatureLevel = feature.Newest
 // The first feature level with each of these features. Package internal/feature has all levels, and says what they mean.
 const (
 	LevelAnswers = feature.Answers // a person can take responsibility for a transition that a model has learned or imported
-	LevelBehind  = feature.Behind  // steps that name the request of the step before them
+	LevelBehind  = feature.Behind  // a step can name the request id of the step that must come before it
 	LevelCallers = feature.Callers // tokens and the audit log
 	LevelNotes   = feature.Notes   // the catalog keeps the state of its leader's tasks
 	LevelRestore = feature.Restore // the restore of backups
-	LevelLookup  = feature.Lookup  // steps that are looked up in their specification
+	LevelLookup  = feature.Lookup  // steps are judged by a look-up in their specification, without a learned model
 	LevelErasure = feature.Erasure // the erasure of instances
 	LevelRules   = feature.Rules   // the data of steps, rules, and steps from sources
-	LevelDisk    = feature.Disk    // checkpoints in place of full snapshots
+	LevelDisk    = feature.Disk    // instances lie on disk, and checkpoints replace full snapshots of a shard
 	LevelSplit   = feature.Split   // the splitting of shards
-	LevelZones   = feature.Zones   // the zones of nodes, and the setting auto_split
+	LevelZones   = feature.Zones   // the availability zones of nodes, and the setting auto_split for shards
 )
 
 // From package refusal: errors.
@@ -209,7 +214,7 @@ type ReportFilter = reports.Filter
 // ReportPage is one page of a list of reports, with the id after which the next page begins.
 type ReportPage = reports.Page
 
-// ReportGap names a range of ids in which a shard has dropped the reports of some kinds.
+// ReportGap names a range of report ids in which a shard's feed is incomplete, since it has dropped the reports of some kinds.
 type ReportGap = reports.Gap
 
 // From package requests: the request ids by which a shard recognises retries.
@@ -217,9 +222,9 @@ type ReportGap = reports.Gap
 const (
 	// MinRemembered is the number of request ids of an identifier that are remembered however old they are.
 	MinRemembered = requests.MinRemembered
-	// MaxRemembered is the most request ids that are remembered for one identifier. The shard answers OUTCOME_UNKNOWN to an id whose time
-	// is not later than that of a forgotten id, so a very late retry may fail, but is never applied twice. Forgotten ids from fast clocks
-	// refuse only themselves. A very late retry whose id carries no time counts as a new request.
+	// MaxRemembered is the most request ids that a shard remembers for one identifier. An id may carry the time at which it was made. The
+	// shard answers OUTCOME_UNKNOWN to an id that is no newer than a forgotten one, so a very late retry may fail, but is never applied
+	// twice. A forgotten id from a fast clock blocks only itself. A very late retry whose id carries no time counts as a new request.
 	MaxRemembered = requests.MaxRemembered
 )
 
@@ -237,7 +242,7 @@ const (
 	MinRequestWindow, MaxRequestWindow = settings.MinRequestWindow, settings.MaxRequestWindow
 )
 
-// The default and the bounds of Settings.ReportRetention: how many reports of each class, such as timeouts, a shard keeps.
+// The default and the bounds of Settings.ReportRetention: how many reports of each class, such as timeouts, a shard's feed keeps.
 const (
 	DefaultReportRetention                 = settings.DefaultReportRetention
 	MinReportRetention, MaxReportRetention = settings.MinReportRetention, settings.MaxReportRetention
@@ -260,15 +265,16 @@ const MaxSpecificationVersions = settings.MaxSpecificationVersions
 
 // From package snapshot: the format of snapshots.
 
-// ErrSnapshot is wrapped by every error about the content of a snapshot.
+// ErrSnapshot is wrapped by every error about the content of a machine's snapshot, as when it is damaged.
 var ErrSnapshot = snapshot.ErrDamaged
 
 // From package stage: payloads that are too large for one log entry.
 
-// NewPayload wraps a message as the payload of a command. For a large message it also returns chunks, which must be applied first.
+// NewPayload wraps a message as the payload of a command. If the message is too large for one log entry, it also returns chunks of it,
+// which must be applied before that command.
 func NewPayload(m proto.Message) (*statev1.Payload, []*statev1.StageChunk, error) {
 	return stage.NewPayload(m)
 }
 
-// MaxUploadBytes bounds one payload that is sent in chunks, and MaxChunkBytes one chunk.
+// MaxUploadBytes bounds the payload of a command that is too large for one log entry and is sent in chunks. MaxChunkBytes bounds one chunk.
 const MaxUploadBytes, MaxChunkBytes = stage.MaxUploadBytes, stage.MaxChunkBytes

@@ -4,16 +4,16 @@ package fsm
 
 import statev1 "github.com/spexio/spex/proto/spex/state/v1"
 
-// Each constant stands for a fault that a build with the tag spexbroken can inject; see package internal/sys/broken.
-// In an ordinary build they are false, and the compiler removes the faults.
+// Each constant stands for a bug that a build with the tag spexbroken can inject, so that tests can prove that they notice it; see package
+// internal/sys/broken. In an ordinary build they are false, and the compiler removes the bugs.
 const (
-	// brokenDedupe treats a repeated request as a new one.
+	// brokenDedupe injects a bug for tests: a shard treats a retry as a new request.
 	brokenDedupe = false
-	// brokenVerdicts lets a later verdict about a step replace the first.
+	// brokenVerdicts injects a bug for tests: a later verdict about a step replaces the first.
 	brokenVerdicts = false
-	// brokenOwnership lets a shard take requests about the slots that it has given away in a split.
+	// brokenOwnership injects a bug for tests: a shard takes requests about the slots that it has given away in a split.
 	brokenOwnership = false
 )
 
-// overwriteVerdict does nothing in an ordinary build. With the tag spexbroken, it injects the fault brokenVerdicts.
+// overwriteVerdict does nothing in an ordinary build. With the tag spexbroken, it injects a bug for tests: it replaces a step's verdict.
 func overwriteVerdict(*Shard, *statev1.RecordVerdict) {}

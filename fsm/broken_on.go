@@ -6,18 +6,19 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// These variables switch on faults, so that tests can prove that their checks notice them. broken_off.go describes each fault.
+// These variables switch on deliberate bugs, so that tests can prove that they notice them: a retry counts as a new request, a step's
+// verdict is overwritten, and a shard serves slots that it has given away.
 var brokenDedupe, brokenVerdicts, brokenOwnership bool
 
-// Break injects faults into every shard of this process. With dedupe, a shard treats a retry as a new request. With verdicts, a later
-// verdict about a step replaces the first. Break must be called before any other function of the package.
+// Break injects bugs into every shard of this process, for tests. If dedupe is set, a shard treats a retry as a new request. If verdicts is
+// set, a later verdict about a step replaces the first. Break must be called before any other function of the package.
 func Break(dedupe, verdicts bool) { brokenDedupe, brokenVerdicts = dedupe, verdicts }
 
-// BreakOwnership makes every shard of this process take requests about slots that it has given away in a split. It must be called before
-// any shard is used.
+// BreakOwnership injects a bug for tests: every shard of this process takes requests about slots that it has given away in a split. It must
+// be called before any shard is used.
 func BreakOwnership(broken bool) { brokenOwnership = broken }
 
-// overwriteVerdict injects the fault brokenVerdicts: it replaces the verdict of a step that already has one.
+// overwriteVerdict injects a bug for tests (brokenVerdicts): it replaces the verdict of a step that already has one.
 func overwriteVerdict(s *Shard, c *statev1.RecordVerdict) {
 	ref, j := StepRefOf(c.GetStep()), c.GetJudgement()
 	rec := s.loadRecord(ref.Key)

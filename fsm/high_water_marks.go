@@ -14,20 +14,22 @@ import (
 )
 
 const (
-	// MaxSourceMarks bounds the high-water marks of a shard: the highest positions of sources that it keeps for forgotten identifiers.
+	// MaxSourceMarks bounds the high-water marks of a shard. Each is the highest position in a source that was read for identifiers which
+	// the shard has forgotten, so that their old records are not judged again.
 	MaxSourceMarks = 16_384
-	// identifierGroups is the number of groups into which identifiers are hashed. With so few, a group gives no erased identifier away.
+	// identifierGroups is the number of groups into which identifiers are hashed. The high-water mark of an erased instance names only its
+	// group. With so few groups, that does not reveal the erased identifier.
 	identifierGroups = 4096
-	// anyGroup is the group into which the high-water marks of other groups are merged when the shard has too many. It counts for all
-	// identifiers.
+	// anyGroup is a special number of a group of identifiers. When a shard has too many high-water marks, those of single groups are merged
+	// into this one, which counts for all identifiers.
 	anyGroup = identifierGroups + 1
 )
 
-// highWaterMarks has the high-water marks of a shard, by which it recognises old records of the identifiers that it has forgotten or
-// erased. It keeps at most limit marks.
+// highWaterMarks has the high-water marks of a shard. By them it recognises the records of a source that were read before, for identifiers
+// that it has since forgotten or erased. Their number is bounded.
 type highWaterMarks struct {
 	tree sorted.Tree[*highWaterMark]
-	// limit is MaxSourceMarks, except in tests.
+	// limit is the most high-water marks that the shard keeps: MaxSourceMarks, except in tests.
 	limit int
 }
 
@@ -38,18 +40,19 @@ func newHighWaterMarks() highWaterMarks {
 // highWaterMark is the highest of the global positions in one source that no identifier keeps any longer. A shard has at most one for each
 // namespace, source, group of identifiers and specification. It is immutable: a higher position replaces it.
 //
-// The mark of group 0 counts for all identifiers. It takes the positions of tombstones that have expired: whatever the source has before
-// them was read long ago. Positions that must go sooner, as those of an erased instance, would hide records that are still on their way.
-// They go into the mark of the identifier's group, and a record which that hides is counted as not checked.
+// Identifiers are hashed into groups from 1 on, and the mark of group 0 counts for all of them. It takes the positions of tombstones that
+// have expired: whatever the source has before them was read long ago. Positions that must go sooner, as those of an erased instance, would
+// hide records that are still on their way. They go into the mark of the identifier's own group. A record of the source that such a mark
+// hides is counted as not checked.
 //
 // For example, the last record of an order lies at offset 900 of a file. Once its tombstone has expired, a record of any unknown order at
 // offset 850 counts as read. Had the order been erased, that record would be dropped only if its identifier is in the same group.
 //
-// Each specification has its own marks, so that a caller cannot hide the records of one that it has no role for. A mark without a
-// specification counts for all. Only a caller with a role for all can leave one.
+// Each specification has its own marks, so that a caller cannot hide the records of a specification that it may not write. A mark without a
+// specification counts for all. Only a caller that may write all specifications can cause such a mark.
 type highWaterMark struct {
 	namespace string
-	// group is 0, anyGroup, or a result of groupOf.
+	// group says for which identifiers the mark counts: for those that hash to this number (groupOf), or for all if it is 0 or anyGroup.
 	group uint32
 	judge.SourcePosition
 }
@@ -58,15 +61,15 @@ func (m *highWaterMark) less(o *highWaterMark) bool {
 	return cmp.Or(cmp.Compare(m.namespace, o.namespace), cmp.Compare(m.Source, o.Source), cmp.Compare(m.group, o.group), cmp.Compare(m.Spec, o.Spec)) < 0
 }
 
-// record returns the high-water mark as a record of a snapshot.
+// record returns the high-water mark in the form in which a shard's snapshot stores it.
 func (m *highWaterMark) record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Source{Source: &statev1.SourceRecord{
 		Namespace: m.namespace, Group: m.group, Passed: m.SourcePosition.Record(),
 	}}}
 }
 
-// find returns the high-water mark of a group that is at or after the position p, or nil. If p has no specification, the marks of all
-// specifications count.
+// find returns a high-water mark of a group of identifiers that lies at or after the position p in the same source, or nil. If p has no
+// specification, the marks of all specifications count.
 func (ms *highWaterMarks) find(namespace string, group uint32, p judge.SourcePosition) *highWaterMark {
 	if ms.tree.Len() == 0 {
 		return nil
@@ -80,8 +83,8 @@ func (ms *highWaterMarks) find(namespace string, group uint32, p judge.SourcePos
 	return nil
 }
 
-// absorb raises the high-water marks of a group to the global positions in list, which an identifier is about to lose. Of how they were
-// read, only the mapping is kept.
+// absorb raises the high-water marks of a group of identifiers to the global positions in list, which the identifier key is about to lose.
+// Of the details of how each position was read, the marks keep only which mapping has read it.
 func (ms *highWaterMarks) absorb(key Key, group uint32, list []judge.SourcePosition, level uint32) {
 	for _, p := range list {
 		if !p.Global {
@@ -94,12 +97,12 @@ func (ms *highWaterMarks) absorb(key Key, group uint32, list []judge.SourcePosit
 	}
 }
 
-// restore adds a high-water mark from a snapshot or a backup.
+// restore adds a high-water mark that was stored in a shard's snapshot or in a backup.
 func (ms *highWaterMarks) restore(r *statev1.SourceRecord, level uint32) {
 	ms.add(highWaterMark{namespace: r.GetNamespace(), group: r.GetGroup(), SourcePosition: restorePosition(r.GetPassed())}, level)
 }
 
-// add raises a high-water mark to m, and evicts old marks if there are too many then.
+// add stores the high-water mark m, or raises the existing one to it. If the shard then has too many marks, it evicts the oldest.
 func (ms *highWaterMarks) add(m highWaterMark, level uint32) {
 	if ms.raise(m); ms.tree.Len() > ms.limit {
 		ms.evictOldest(uint32(judge.FlagIf(level >= feature.Readings, anyGroup)))
@@ -126,8 +129,9 @@ func (ms *highWaterMarks) raise(m highWaterMark) {
 	ms.tree.Set(&m)
 }
 
-// evictOldest removes high-water marks, the oldest first, until nine tenths of the limit are left. The marks of single groups go first, and
-// pass into the group forAll, which counts for all identifiers and so loses nothing. Only if that is not enough, the shard forgets sources.
+// evictOldest removes high-water marks, the oldest first, until they fill only nine tenths of their limit. The marks of single groups of
+// identifiers go first. They are merged into the group with the number forAll, which counts for all identifiers, so no position is lost.
+// Only if that is not enough, the shard forgets how far some sources were read.
 func (ms *highWaterMarks) evictOldest(forAll uint32) {
 	for _, ofGroups := range [...]bool{true, false} {
 		all := ms.tree.Items()
@@ -146,19 +150,22 @@ func (ms *highWaterMarks) evictOldest(forAll uint32) {
 	}
 }
 
-// groupOf returns the group into which an identifier is hashed, from 1 to identifierGroups.
+// groupOf returns the group into which an identifier is hashed, from 1 to identifierGroups. The high-water mark of an erased instance names
+// this group in place of the identifier.
 func groupOf(key Key) uint32 {
 	return 1 + uint32(requests.HashOf(requests.Observe, key.ID)%identifierGroups)
 }
 
-// High-water marks of global positions keep most old records of an erased instance away. From feature.ReadAgain on, two more kinds of marks
-// cover the rest. They too know only the group of the identifier. Their time keeps them from hiding the new instances of that group.
+// When a source is read again, the old records of an erased instance must not bring it back. High-water marks of global positions hide most
+// of them. From feature.ReadAgain on, two more kinds of marks cover the rest. They too name only the group into which the identifier is
+// hashed. Each also has a time, which keeps it from hiding the records of newer instances in that group.
 //
-//   - A position that is not global, such as the version of a row, hides the records up to its number that happened until its time.
-//   - A mark of anySource has only the time of the erasure. It stands for positions that were forgotten before the erasure, and for
+//   - A position that is not global, such as the version of a row, hides the records up to its number that happened by the mark's time.
+//   - A mark for any source has only the time of the erasure. It stands for positions that were forgotten before the erasure, and for
 //     copies of records in other files. It counts only in a re-ingest.
 
-// anySource is the source of a high-water mark that has only the time of an erasure. No real source has this name.
+// anySource is the source name of a high-water mark that has no position, but only the time at which an instance was erased. In a re-ingest
+// it hides that instance's older records in all sources. No real source has this name.
 const anySource = ""
 
 // addErased adds the high-water marks for an identifier that is being erased, apart from those of its global positions: one with the time
@@ -205,8 +212,8 @@ func (ms *highWaterMarks) mayBeErased(key Key, c *statev1.Step) bool {
 	return false
 }
 
-// hidesRecord reports whether a step must be dropped as a possible old record of an erased instance. That needs a high-water mark that
-// covers it, and an identifier that has had no instance, or was adopted after the step. rec may be nil.
+// hidesRecord reports whether the step c must be dropped, since it may come from an old source record of an erased instance. That is so if
+// a high-water mark covers it, and its identifier has had no instance, or has one that was adopted after the step. rec may be nil.
 func (ms *highWaterMarks) hidesRecord(key Key, rec *judge.InstanceRecord, c *statev1.Step, level uint32) bool {
 	if level < feature.ReadAgain || ms.tree.Len() == 0 {
 		return false
@@ -215,7 +222,7 @@ func (ms *highWaterMarks) hidesRecord(key Key, rec *judge.InstanceRecord, c *sta
 	return unknown && ms.mayBeErased(key, c)
 }
 
-// wasAdoptedAfter reports whether the instance of a record was adopted after a step happened, as when it comes back after an erasure.
+// wasAdoptedAfter reports whether the live instance in r was adopted after the step c happened, as when it comes back after an erasure.
 func wasAdoptedAfter(r *judge.InstanceRecord, c *statev1.Step) bool {
 	in := r.Live
 	if in == nil || !in.Adopted || !in.History.Has(1) {

@@ -23,8 +23,8 @@ type Impacts struct {
 // Impacts returns a reader of the instances and releases that the deviations of a specification affect.
 func (s *Shard) Impacts(namespace, spec string) Impacts { return Impacts{s, namespace, spec} }
 
-// Record returns what the shard has counted for the deviation with this id, such as its findings by release, or nil. For an empty id it
-// returns the record that lists all releases seen for the specification.
+// Record returns what the shard has counted for the deviation with this id, such as its findings by release of a service, or nil. For an
+// empty id, the result lists all releases that were seen for the specification.
 func (x Impacts) Record(deviation string) (r *statev1.ImpactRecord) {
 	x.shard.withReadLock(func() {
 		r = x.shard.judge.Impact.Counts.Get(impact.Key{Namespace: x.namespace, Spec: x.spec, Deviation: deviation})
@@ -32,8 +32,8 @@ func (x Impacts) Record(deviation string) (r *statev1.ImpactRecord) {
 	return r
 }
 
-// Affected lists up to limit instances that have a deviation, by the time of their first finding of it, the newest first. The list begins
-// after the cursor after. If more is set, the caller continues from the last element.
+// Affected lists up to limit instances that have a deviation, by the time of their first finding of it, the newest first. The parameter
+// after is the cursor behind which the list begins. If more is set, the caller passes the last element as the next cursor.
 func (x Impacts) Affected(deviation string, after Place, limit int) (list []Place, more bool, err error) {
 	from := recordstore.ListCursor{At: math.MaxInt64}
 	if after.ID != "" {
@@ -52,14 +52,15 @@ func (x Impacts) Affected(deviation string, after Place, limit int) (list []Plac
 // Census is the number of a shard's instances that have one deviation, with a sample of them.
 type Census struct {
 	Instances int
-	// Since is 0 if all instances were counted. Otherwise the count has stopped at its limit, and Since is the time of the first finding of
-	// the newest instance that it left out, in Unix nanoseconds.
+	// Since is 0 if all instances with the deviation were counted. Otherwise only the newest were, by their first finding of it. Since is
+	// then the time of that finding in the newest instance that was left out, in Unix nanoseconds.
 	Since int64
 	// Sample has the identifiers of a fair sample of the counted instances.
 	Sample []string
 }
 
-// Count counts the instances that have a deviation, the newest first and up to limit, and draws a sample of up to sample of them.
+// Count counts up to limit instances that have a deviation, the newest first. It also draws a fair sample of them, whose size is at most
+// the parameter sample.
 func (x Impacts) Count(deviation string, limit, sample int) (c Census, err error) {
 	drawn := recordstore.FirstNCollector[recordstore.ListCursor]{Limit: sample, Compare: recordstore.ListCursor.Compare}
 	err = x.eachAffected(deviation, recordstore.ListCursor{At: math.MaxInt64}, func(r recordstore.ListCursor) bool {
@@ -81,9 +82,9 @@ func (x Impacts) Count(deviation string, limit, sample int) (c Census, err error
 	return c, err
 }
 
-// Sample returns a fair sample of about size instances of the specification, with or without deviations, and whether there are more. It
-// draws only from instances that have changed since feature.Impact. The identifiers are ordered by their sampling hashes, so each prefix of
-// the list is a fair sample too. An instance may be gone when the caller reads it.
+// Sample returns the ids of a fair sample of about size instances of the specification, with or without deviations, and whether there are
+// more. It draws only from instances that were stored at feature.Accounts or later. The sample has the ids with the lowest hashes, in that
+// order, so each prefix of the list is a fair sample too. An instance may be gone when the caller reads it.
 func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
 	selected := func(c *recordstore.BucketKey) bool {
 		return c.Flags.Has(recordstore.HasUncheckedReasons) && c.Spec.Namespace == x.namespace && c.Spec.Name == x.spec
@@ -94,7 +95,7 @@ func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
 		if recordstore.SampleHashOf(id) < below {
 			drawn[id] = true
 		}
-		return len(drawn) < 2*size // callers choose the identifiers, and so could make many hashes low
+		return len(drawn) < 2*size // bounds the sample: clients choose ids, and could pick many with low hashes
 	}
 	view, stored, err := x.pinStore(func(rs *recordstore.RecordCache) {
 		total := 0
@@ -116,7 +117,7 @@ func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
 	}
 	defer view.Close()
 	kind, last := byte(recordstore.SampleKind), below
-	if below > recordstore.IndexedSampleHashes { // the index of samples lacks such hashes, but there are few instances
+	if below > recordstore.IndexedSampleHashes { // the index by hash has only low hashes, but instances are few: scan them all
 		kind, last = recordstore.UpdatedKind, math.MaxInt64
 	}
 	for _, c := range stored.Buckets {
@@ -133,8 +134,8 @@ func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
 	return slices.SortedFunc(maps.Keys(drawn), byHash), more, nil
 }
 
-// eachAffected visits the instances that have a deviation, by their first finding of it and the newest first, until visit returns false. It
-// begins after the cursor after, and merges the store's index with the changed records of the cache.
+// eachAffected visits the instances that have a deviation, by their first finding of it and the newest first, until visit returns false.
+// The parameter after is the cursor behind which it begins. It merges the store's index with the changed records of the cache.
 func (x Impacts) eachAffected(deviation string, after recordstore.ListCursor, visit func(recordstore.ListCursor) bool) error {
 	var changed []recordstore.ListCursor
 	overridden := map[string]bool{}
@@ -180,8 +181,8 @@ func (x Impacts) eachAffected(deviation string, after recordstore.ListCursor, vi
 	return err
 }
 
-// pinStore returns a fixed view of the store, with its contents, and calls inspect with the cache of the same moment. inspect runs under
-// the read lock. The caller must close the view.
+// pinStore returns a fixed view of the shard's store, with its metadata such as its buckets. It calls inspect with the record cache of the
+// same moment, under the read lock. The caller must close the view.
 func (x Impacts) pinStore(inspect func(*recordstore.RecordCache)) (view kv.View, c recordstore.StoreMetadata, err error) {
 	x.shard.withReadLock(func() {
 		rs := x.shard.records

@@ -24,36 +24,39 @@ import (
 // and for the next page sets after to the cursor that it got. A page may be short or empty although more instances follow, since the work
 // for one page is bounded.
 type instanceSearch struct {
-	// An empty spec or state matches all.
+	// The instances must have this namespace, specification and state. An empty spec or state matches all.
 	namespace, spec, state string
 	only                   Only
 	order                  instanceListOrder
-	// after is the cursor after which the page begins. Its id is empty for the first page.
+	// after is the cursor behind which the page of instances begins. Its id is empty for the first page.
 	after recordstore.ListCursor
 	limit int
-	// onlyLegacyBuckets selects only the instances in buckets from before feature.Accounts, which do not say what is unchecked.
+	// onlyLegacyBuckets selects only the instances that were last stored below feature.Accounts. Their index buckets do not say whether
+	// they are fully checked.
 	onlyLegacyBuckets bool
-	// skipsBucket reports whether all instances of a bucket are to be left out. It may be nil.
+	// skipsBucket reports whether the search leaves out all instances of an index bucket. It may be nil.
 	skipsBucket func(*recordstore.BucketKey) bool
 }
 
-// instanceListOrder is the order in which a search lists instances.
+// instanceListOrder is the order in which a list of a shard's instances is sorted.
 type instanceListOrder uint8
 
 const (
-	byID       instanceListOrder = iota // ascending
+	byID       instanceListOrder = iota // by the instance's id, ascending
 	byLastStep                          // the most recent last step first
 	byCreation                          // the newest instance first
 )
 
-// foundInstance is an instance that a search has found: its cursor in the order of the search, and its record.
+// foundInstance is an instance that a query for a list of instances has found: its cursor in the order of that list, and its record.
 type foundInstance struct {
 	recordstore.ListCursor
-	// CacheEntry has the record and its summary. It belongs to the cache if the record has changed, and is otherwise made for the search.
+	// CacheEntry has the instance's record, and the summary by which it is indexed. If the record has changed since the last checkpoint,
+	// this is the cache's own entry. Otherwise it was made from the store for this query.
 	*recordstore.CacheEntry
 }
 
-// sift reports whether a sieve, which is a filter on metadata, rules out the hit. If so, it adds the hit to by.RuledOut. by may be nil.
+// sift reports whether a sieve, which is a filter on metadata, rules out the found instance. If so, it adds the instance to the sieve's
+// list RuledOut. The sieve may be nil.
 func (h foundInstance) sift(by *sieve.Sieve) (ruledOut bool) {
 	if by == nil {
 		return false
@@ -67,15 +70,15 @@ func (h foundInstance) sift(by *sieve.Sieve) (ruledOut bool) {
 }
 
 const (
-	// maxSearchHits bounds the instances that one search returns, so that it delays Apply only briefly.
+	// maxSearchHits bounds the instances on one page of a list, so that the query, which holds the shard's lock, delays Apply only briefly.
 	maxSearchHits = 20_000
-	// maxUnlockedReads is how often a search tries to read the store without the shard's lock. A checkpoint that ends meanwhile spoils such
-	// a try. After so many tries, the search keeps the lock.
+	// maxUnlockedReads is how often a query for instances tries to read the store without the shard's lock. A checkpoint that ends
+	// meanwhile spoils such a try. After so many tries, the query reads under the lock.
 	maxUnlockedReads = 2
 )
 
-// findInstances runs a search, and passes the first instances that it selects to use, in order and under the read lock. It does a bounded
-// amount of work: if more is set, the search can be continued after the cursor last. After a failed read, Shard.Err is set.
+// findInstances finds one page of the instances that q selects, and passes them to the function use, in order and under the read lock. It
+// does a bounded amount of work: if more is set, the result last is the cursor from which to go on. After a failed read, Shard.Err is set.
 func (s *Shard) findInstances(q instanceSearch, use func([]foundInstance)) (last recordstore.ListCursor, more bool) {
 	defer recordstore.EndAtFailedRead()
 	if q.limit < 0 || q.limit > maxSearchHits {
@@ -141,8 +144,8 @@ func (s *Shard) findInstances(q instanceSearch, use func([]foundInstance)) (last
 	return last, cut || stored.more
 }
 
-// selectsBucket reports whether a search selects the instances of a bucket, apart from their times. For a catch-all bucket it ignores the
-// filters on the state.
+// selectsBucket reports whether the query q selects the instances of an index bucket, apart from their times. A catch-all bucket mixes
+// states, so the filters on the state are ignored for it.
 func (s *Shard) selectsBucket(q *instanceSearch, c *recordstore.BucketKey) bool {
 	if q.onlyLegacyBuckets && c.Flags.Has(recordstore.HasUncheckedReasons) {
 		return false
@@ -157,8 +160,8 @@ func (s *Shard) selectsBucket(q *instanceSearch, c *recordstore.BucketKey) bool 
 	return c.Flags.Has(recordstore.IsCatchAll) || (q.state == "" || c.State == q.state) && (!q.only.Unfinished || s.judge.TerminalStatusOf(s.judge.Spec(c.Spec), c.State) < judge.UnconfirmedEnd)
 }
 
-// inRange reports whether an instance comes after the search's cursor, and within its bounds on time. r is the cursor of the instance, and
-// at the time of its last step.
+// inRange reports whether an instance comes after the cursor of the query, and lies within the query's bounds on time. r is the cursor of
+// the instance, and the parameter at is the time of its last step.
 func (q *instanceSearch) inRange(r recordstore.ListCursor, at, createdAt int64) bool {
 	since := at
 	if q.only.Created {
@@ -167,7 +170,8 @@ func (q *instanceSearch) inRange(r recordstore.ListCursor, at, createdAt int64) 
 	return (q.after.ID == "" || q.after.Compare(r) < 0) && (q.only.Since.IsZero() || since > q.only.Since.UnixNano()) && (q.only.Until.IsZero() || at <= q.only.Until.UnixNano())
 }
 
-// cursorOf returns the cursor of an instance in the order of the search. at is the time of its last step.
+// cursorOf returns the cursor of an instance in the order in which the query lists instances. The parameter at is the time of its last
+// step.
 func (q *instanceSearch) cursorOf(id string, at, createdAt int64) recordstore.ListCursor {
 	switch q.order {
 	case byLastStep:
@@ -178,8 +182,9 @@ func (q *instanceSearch) cursorOf(id string, at, createdAt int64) recordstore.Li
 	return recordstore.ListCursor{ID: id}
 }
 
-// searchStore runs a search on the store alone. The caller holds the read lock, which searchStore may release while it reads. It does not
-// matter whether the store already has a checkpoint that is being written: the cache overrides all records that this checkpoint changes.
+// searchStore runs a query for instances on the store alone, without the cache. The caller holds the read lock, which searchStore may
+// release while it reads. It does not matter whether the store already has a checkpoint that is being written: the cache overrides all
+// records that this checkpoint changes.
 func (s *Shard) searchStore(q *instanceSearch) (*storedInstanceSearch, error) {
 	for reads := 0; ; reads++ {
 		rs, writes := s.records, s.records.Writes
@@ -199,36 +204,38 @@ func (s *Shard) searchStore(q *instanceSearch) (*storedInstanceSearch, error) {
 	}
 }
 
-// storedInstanceSearch is the part of a search that reads the store: its inputs, which are copied so that it needs no lock, and its results.
+// storedInstanceSearch is the part of a query for instances that reads the store and not the cache. It has the inputs, which are copied so
+// that it needs no lock, and the results.
 type storedInstanceSearch struct {
 	*instanceSearch
 	recordstore.StoreMetadata
 	store  kv.Reader
 	limits recordstore.StoreLimits
-	// selected has the buckets that the search selects, by number.
+	// selected has the index buckets whose instances match the query, by the number of the bucket.
 	selected map[uint32]*recordstore.IndexBucket
-	// selectedCount is the number of records in the selected buckets, and totalCount the number in all buckets.
+	// selectedCount is the number of records in the index buckets that match the query, and totalCount the number in all buckets.
 	selectedCount, totalCount int
 
-	// hits has all selected instances or, if more is set, all up to the cursor through. A hit without a record stands for an index entry
-	// whose record is absent.
+	// hits has the stored instances that match the query. If more is set, further ones may follow, and hits is complete only up to the
+	// cursor in the field through. An element without a record stands for an index entry whose record is absent.
 	hits    []foundInstance
 	through recordstore.ListCursor
 	more    bool
-	// atByteLimit is set if the read has ended because it reached StoreLimits.Bytes.
+	// atByteLimit is set if the search has stopped early, because it has read as many bytes of records as one page may (StoreLimits.Bytes).
 	atByteLimit bool
 }
 
-// runUnlocked releases the lock held, runs the search, and takes the lock again. It does so after a panic too, since the caller has
-// deferred the release.
+// runUnlocked releases the given lock, searches the store, and takes the lock again. It takes it after a panic too, since the caller has
+// deferred an unlock.
 func (x *storedInstanceSearch) runUnlocked(held sync.Locker) error {
 	held.Unlock()
 	defer held.Lock()
 	return x.run()
 }
 
-// run chooses the cheapest way to read the store, and fills hits. Only the order by last step has an index for each bucket. For the other
-// orders, it walks through all instances in that order if many are selected, and sorts the keys of the selected buckets if few are.
+// run finds the matching instances in the store in the cheapest way, and puts them into x.hits. Only the order by last step has an index
+// for each bucket. For the other orders, it walks through all instances in that order if many match, and sorts the keys of the matching
+// buckets if few do.
 func (x *storedInstanceSearch) run() (err error) {
 	defer recordstore.CatchMalformed(&err, "an index or a record")
 	if len(x.selected) == 0 {
@@ -247,7 +254,8 @@ func (x *storedInstanceSearch) run() (err error) {
 	return x.readBuckets()
 }
 
-// walkIDs reads the records of the namespace in the order of their ids, and keeps the selected ones, until it reaches a limit.
+// walkIDs reads the stored instances of the namespace in the order of their ids, and keeps those that match the query. It stops when the
+// page is full, or when it has read too many records or bytes.
 func (x *storedInstanceSearch) walkIDs() error {
 	walked, bytes := 0, 0
 	from, to := recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace, ID: x.after.ID}), recordstore.KeyAfterPrefix(recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace}))
@@ -257,7 +265,8 @@ func (x *storedInstanceSearch) walkIDs() error {
 		if x.more {
 			return false
 		}
-		// The walk begins at the last record of the previous page. If its bytes counted again, the search might never advance.
+		// The scan begins at the last record of the previous page, which is skipped. If its bytes counted again, paging might never
+		// advance.
 		if bucket, _ := binary.Uvarint(value); x.selected[uint32(bucket)] != nil && key.ID != x.after.ID {
 			x.addIfSelected(key, recordstore.StoredRecordOf(value))
 			bytes += len(value)
@@ -267,7 +276,7 @@ func (x *storedInstanceSearch) walkIDs() error {
 	})
 }
 
-// walkCreations reads the newest instances of the namespace through the index by creation, and keeps the selected ones.
+// walkCreations reads the newest instances of the namespace through the index by time of creation, and keeps those that match the query.
 func (x *storedInstanceSearch) walkCreations() error {
 	first := recordstore.FirstNCollector[recordstore.ListCursor]{Limit: x.limit + 1, Compare: recordstore.ListCursor.Compare}
 	if x.selectedCount < x.totalCount {
@@ -286,7 +295,8 @@ func (x *storedInstanceSearch) walkCreations() error {
 	return x.fetch(&first)
 }
 
-// readBuckets scans the index of each selected bucket for the first instances in the order of the search, and reads their records.
+// readBuckets scans the index of each bucket that matches the query, picks the instances that come first in the query's order, and reads
+// their records.
 func (x *storedInstanceSearch) readBuckets() error {
 	first := recordstore.FirstNCollector[recordstore.ListCursor]{Limit: x.limit + 1, Compare: recordstore.ListCursor.Compare}
 	from, to := x.timeRange(byLastStep)
@@ -305,8 +315,8 @@ func (x *storedInstanceSearch) readBuckets() error {
 	return x.fetch(&first)
 }
 
-// timeRange returns the first and the last time that the search must scan in the index by last step or by creation. Only.Until bounds both
-// indexes, since no instance takes a step before its creation.
+// timeRange returns the first and the last time that the query must scan in an index: that by last step or that by creation. The filter's
+// upper bound on the last step (Only.Until) holds for both, since no instance takes a step before its creation.
 func (x *storedInstanceSearch) timeRange(index instanceListOrder) (from, to int64) {
 	from, to = math.MinInt64, math.MaxInt64
 	if !x.only.Since.IsZero() && (x.only.Created || index == byLastStep) {
@@ -321,12 +331,12 @@ func (x *storedInstanceSearch) timeRange(index instanceListOrder) (from, to int6
 	return from, to
 }
 
-// A search fetches its records in parts, since the store reads keys fastest in their own order, and cannot stop halfway. The first part has
-// firstPart records, and each further one is up to partGrowth times as large, as far as the limit on bytes allows.
+// A query for instances fetches their records in batches, since the store reads keys fastest in their own order, and cannot stop halfway.
+// The first batch has firstPart records. Each further one is up to partGrowth times as large, as far as the page's budget of bytes allows.
 const firstPart, partGrowth = 16, 8
 
-// fetch reads the records of the instances in first, which an index has yielded, and adds the selected ones to hits. It stops at
-// StoreLimits.Bytes, but reads at least one record.
+// fetch reads the records of the instances that an index scan has collected in the parameter first, and adds those that match the query to
+// x.hits. It stops at the page's budget of bytes (StoreLimits.Bytes), but reads at least one record.
 func (x *storedInstanceSearch) fetch(first *recordstore.FirstNCollector[recordstore.ListCursor]) error {
 	cursors := first.Sorted()
 	x.through, x.more = first.Bound, first.Full
@@ -347,8 +357,8 @@ func (x *storedInstanceSearch) fetch(first *recordstore.FirstNCollector[recordst
 	return nil
 }
 
-// fetchPart reads the records of a prefix of part, which ends with the first record that exhausts a budget of bytes. It adds the selected
-// ones to hits, and returns the length of the prefix and its bytes.
+// fetchPart reads the records of the instances in part, up to and including the one that exhausts a budget of bytes. It adds those that
+// match the query to x.hits, and returns how many elements of part it has dealt with, and their bytes.
 func (x *storedInstanceSearch) fetchPart(part []recordstore.ListCursor, budget int) (n, bytes int, err error) {
 	keys := x.keysOf(part)
 	values, sizes := make([]recordstore.StoredRecord, len(keys)), make([]int, len(keys))
@@ -365,7 +375,7 @@ func (x *storedInstanceSearch) fetchPart(part []recordstore.ListCursor, budget i
 	for i, size := range sizes {
 		isLeftOut = isLeftOut || size > 0 && values[i].Packed == ""
 	}
-	if err == nil && isLeftOut { // the sizes now tell which records fit
+	if err == nil && isLeftOut { // over budget: find by the sizes which records fit, and read those again
 		for n, bytes = 0, 0; n < len(part) && bytes < budget; n++ {
 			i, _ := slices.BinarySearchFunc(keys, Key{Namespace: x.namespace, ID: part[n].ID}, Key.Compare)
 			bytes += sizes[i]
@@ -392,11 +402,11 @@ func (x *storedInstanceSearch) keysOf(cursors []recordstore.ListCursor) []Key {
 		keys[i] = Key{Namespace: x.namespace, ID: r.ID}
 	}
 	slices.SortFunc(keys, Key.Compare)
-	return slices.Compact(keys) // a checkpoint may have moved an instance from one bucket to the next
+	return slices.Compact(keys) // an instance is found twice if a checkpoint moves it to another bucket during the scan
 }
 
-// addIfSelected adds a stored record to hits if the search selects it. A record in a bucket that the search does not know comes from the
-// checkpoint that is being written, and is skipped: the cache has it.
+// addIfSelected adds a stored instance to x.hits if it matches the query. A record in an index bucket that was unknown when the query began
+// comes from the checkpoint that is being written, and is skipped: the cache has it.
 func (x *storedInstanceSearch) addIfSelected(key Key, r recordstore.StoredRecord) {
 	c := x.selected[r.Bucket]
 	if c == nil {

@@ -25,12 +25,12 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// InstanceView is a live instance as it was at one applied log index. Later entries do not change it, and its methods need neither the
-// shard's lock nor its store. The caller must not change it, and must ask it only for the steps that were chosen when it was read (see
-// Shard.InstanceWith).
+// InstanceView is a live instance as it was at one applied log index. Later log entries do not change it, and its methods need neither the
+// shard's lock nor its store. The caller must not change it. A view may be read with only some of its steps (Shard.InstanceWith), and must
+// then not be asked for the others.
 //
-// An order begins, then pack arrives, and then pay, which happened before pack. Its view has Seq 3 and the State packed. InOrder returns 1,
-// 3, 2, and Step(3) describes pay, with Place 2 and Late set.
+// For example, an order begins, then pack arrives, and then pay, which happened before pack. Its view has Seq 3 and the State packed.
+// InOrder returns 1, 3, 2, and Step(3) describes pay, with the rank (Place) 2 and Late set.
 type InstanceView struct {
 	Key         Key
 	Incarnation uint64
@@ -49,7 +49,7 @@ type InstanceView struct {
 	Awaiting uint32
 	// EventTime is the event time of the step that happened last, zero if that step has none.
 	EventTime time.Time
-	// FirstKept is the lowest sequence number in the history.
+	// FirstKept is the lowest sequence number that is still in the history, which drops its oldest steps when it is full.
 	FirstKept uint64
 	// Deadline is the time by which the next step must arrive, zero if there is no deadline. TimedOut is set
 	// once the deadline has passed and the shard has reported it.
@@ -61,20 +61,21 @@ type InstanceView struct {
 	RunViolation *typesv1.RunViolation
 	// Held has the steps that wait for their causes, in the order in which they arrived.
 	Held []*HeldView
-	// Lost has the held steps that could not be applied; see Shard.Lost.
+	// Lost has the held steps that the shard had to give up, since it could not apply them, the oldest first. Shard.Lost lists them too.
 	Lost []*statev1.LostStepRecord
 	// Conformance is the worst conformance of the steps, also of those that are held.
 	Conformance string
-	// OrderUnknown is set if the instance deviates by its event times, but these prove no order; see PossibleDeviations.
+	// OrderUnknown is set if the steps deviate in the order of their event times, but these times are too close to prove that order.
+	// PossibleDeviations has the details.
 	OrderUnknown bool
 	// LacksStep is set if the instance is not fully checked, since a step is missing or came too late; see MissingSteps.
 	LacksStep bool
 	// StateUnknown is set while a missing step may have led the instance to another state than State.
 	StateUnknown bool
-	// missing has the entries of the missing steps, and held the held steps, or nil.
+	// missing says which steps are known to have happened but are not stored. held has the steps that wait for their causes, or is nil.
 	missing missingstep.Steps
 	held    *heldSteps
-	// possibleDeviations has the possible deviations in their stored form, without sentences.
+	// possibleDeviations has the possible deviations in their stored form, without the explanations that readers get.
 	possibleDeviations possible.List
 	// resynced is set if the instance is known to have had a resync after a gap of its source.
 	resynced bool
@@ -82,17 +83,18 @@ type InstanceView struct {
 	latestSeq   uint64
 	timedOutSeq uint64
 	history     judge.StepHistory
-	// run is nil unless the judge follows the instance through its specification. rules may be nil too.
+	// run is where the instance may be in its specification, or nil if the judge does not follow it there. rules is what the rules remember
+	// of the instance, such as totals and deadlines. It may be nil too.
 	run   *judge.RunState
 	rules *statev1.RuleState
 	// version is the present version of the instance. After a migration, versionSpans says which version has judged which steps.
 	version      *judge.SpecVersionState
 	versionSpans judge.VersionSpans
 	positions    *judge.SourcePositions
-	// rows has the keys of the instance's database rows, and its links to other instances.
+	// rows has the keys of the database rows that belong to the instance, and the ids of the instances that its steps name as related.
 	rows       rows.Keys
 	deviations *statev1.Involvements
-	// viewBytes is the memory that the view holds, in bytes. It is set only in the view of a Candidate.
+	// viewBytes is the memory that the view holds, in bytes. It is set only if a search for instances has made the view (see Candidate).
 	viewBytes
 }
 
@@ -119,9 +121,9 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 	return s, true
 }
 
-// InOrder returns the sequence numbers of the history's steps in the order in which they happened. It leaves out the steps that are set
-// aside, because a late step has shown that they did not happen. If the history has dropped a step that happened after a kept one, the list
-// begins after the dropped step.
+// InOrder returns the sequence numbers of the history's steps in the order in which they happened. It leaves out the steps of which a late
+// step has shown that they did not happen. If the history has dropped a step that happened after a kept one, the list begins after the
+// dropped step.
 func (v *InstanceView) InOrder() []uint64 { return v.history.UpTo(v.latestSeq, v.history.Len()) }
 
 // StepView is one step of an instance's history as readers get it: its transition, times, data and verdict.
@@ -137,7 +139,7 @@ type StepView struct {
 	// Stamp says where the step came from, such as its sender and the sender's release.
 	Stamp provenance.Stamp
 	Outcome
-	// TimedOut is set if the next step did not come in time.
+	// TimedOut is set if the step after this one did not come within the timeout.
 	TimedOut  bool
 	Verdict   typesv1.Verdict
 	Judgement *typesv1.Judgement
@@ -149,7 +151,7 @@ type StepView struct {
 	Place uint64
 	// Late is set if the step arrived after one that happened later, ToldTwice if both a program and a source have told of it.
 	Late, ToldTwice bool
-	// Revision is nil unless the step was judged again, with another result.
+	// Revision has the step's first verdict, if it was judged again with another result, as after a late step. Otherwise it is nil.
 	Revision *typesv1.Revision
 	// possible has the possible deviations that name the step, or is nil. It is a pointer so that StepView stays comparable.
 	possible *[]*typesv1.PossibleDeviation
@@ -177,14 +179,15 @@ type HeldView struct {
 	Data      rules.Data
 	// Stamp says where the step came from, such as its sender and the sender's release.
 	Stamp provenance.Stamp
-	// Until is when the hold ends. The step then gets a sequence number even if requests in WaitsFor have not
-	// arrived. But the shard reports the step as lost if the identifier has no instance by then, if the step belongs
-	// to an instance that no longer exists, or if the shard refuses the step.
+	// Until is when the step stops waiting. It is then applied even if its causes (WaitsFor) have not arrived. But the shard reports the
+	// step as lost if the identifier has no instance by then, if the step belongs to an instance that no longer exists, or if the shard
+	// refuses the step.
 	Until time.Time
 }
 
-// Frontier returns the nodes of the specification at which the instance may be. anywhere is set if the judge began to follow the instance
-// in the middle of its life. followed is false if the judge does not follow the instance through the specification at all.
+// Frontier returns the nodes of the specification at which the instance may be. The result anywhere is set if the judge once had to assume
+// that it may be at any node, as after a resync, or when it began to follow the instance in the middle of its life. The result followed is
+// false if the judge does not follow the instance through the specification at all.
 func (v *InstanceView) Frontier() (f model.Frontier, anywhere, followed bool) {
 	if v.run == nil {
 		return model.Frontier{}, false, false
@@ -192,7 +195,8 @@ func (v *InstanceView) Frontier() (f model.Frontier, anywhere, followed bool) {
 	return v.run.Frontier, v.run.Anywhere, true
 }
 
-// Rules names the rules that a step of the instance broke, whose deadline it missed, and that could not be checked.
+// Rules returns the names of the rules that the instance has broken, of those whose deadline it has missed, and of those that could not be
+// checked for it.
 func (v *InstanceView) Rules() (broken, overdue, unchecked []string) {
 	if v.rules == nil {
 		return nil, nil, nil
@@ -204,7 +208,7 @@ func (v *InstanceView) Rules() (broken, overdue, unchecked []string) {
 	return set.Names(v.rules.Broken), set.Names(late), set.Names(v.rules.Unchecked)
 }
 
-// Expectation is a deadline of a rule whose step has not come.
+// Expectation is an open deadline of a rule: the instance has yet to take the step that the rule expects.
 type Expectation struct {
 	Rule string
 	// Key has the values of the fields that the rule lists under "per". The rule keeps one deadline for each such key.
@@ -218,7 +222,7 @@ type Expectation struct {
 // Expected lists the deadlines of the rules of the instance, the earliest first.
 func (v *InstanceView) Expected() (list []Expectation) {
 	for _, d := range v.rules.GetDeadlines() {
-		for _, name := range v.version.RuleSet.Names(1 << uint(d.Rule)) { // none for the timeout of a state
+		for _, name := range v.version.RuleSet.Names(1 << uint(d.Rule)) { // no name if the deadline is the timeout of a state
 			list = append(list, Expectation{Rule: name, Key: rules.Key(d.Key), Seq: d.Seq, Deadline: time.Unix(0, d.Due), Overdue: d.Overdue})
 		}
 	}
@@ -226,7 +230,7 @@ func (v *InstanceView) Expected() (list []Expectation) {
 	return list
 }
 
-// Overdue reports whether a step has not come whose deadline has passed, by a rule or by a timeout.
+// Overdue reports whether the instance still waits for a step after its deadline, which a rule or a timeout has set.
 func (v *InstanceView) Overdue() bool { return v.TimedOut || judge.AnyOverdue(v.rules) }
 
 // ImpossibleTime reports whether a step has opened or closed a deadline with an event time that cannot be true.
@@ -243,18 +247,19 @@ type MissingStep struct {
 	Action, Reason string
 	// EventTime is zero if it is unknown.
 	EventTime time.Time
-	// Skipped is set if the step was in a record that spex ingest has skipped. Reason is then "dropped".
+	// Skipped is set if the step was in a record of a source that spex ingest could not map. Reason is then "dropped".
 	Skipped bool
 }
 
-// MissingSteps lists the steps that are known to have happened, but are not in the history. It leaves out what LostCommits lists.
+// MissingSteps lists the steps that are known to have happened, but are not in the history. It leaves out the steps that a database has
+// lost in a failover, which LostCommits lists.
 func (v *InstanceView) MissingSteps() (list []MissingStep) {
 	for _, m := range v.missing {
-		if m.Undone != nil { // LostCommits lists this entry
+		if m.Undone != nil { // stands for commits that a database has lost; see LostCommits
 			continue
 		}
 		one := MissingStep{Reason: missingstep.LegacyReason(m.Reason), Skipped: m.Reason == missingstep.Skipped, EventTime: judge.EventTime(m.EventTime)}
-		if m.Reason == missingstep.Cause { // the stored time is that of the step which named the cause
+		if m.Reason == missingstep.Cause { // a cause that never came: its stored time is that of the step that waited for it
 			one.EventTime = time.Time{}
 		}
 		if len(m.Actions) == 1 {
@@ -265,8 +270,8 @@ func (v *InstanceView) MissingSteps() (list []MissingStep) {
 	return list
 }
 
-// LostCommits lists the steps of the instance that a database has lost in a failover, grouped by loss, the oldest loss first. The caller
-// must not change the messages.
+// LostCommits lists the steps of the instance whose commits the database of an outbox has lost, with one element for each failover, the
+// oldest first. The caller must not change the messages.
 func (v *InstanceView) LostCommits() (list []*typesv1.LostCommit) {
 	for _, m := range v.missing.Undoing() {
 		list = append(list, m.Undone.Commit)
@@ -284,12 +289,14 @@ func (v *InstanceView) LostCommits() (list []*typesv1.LostCommit) {
 // in a few words, for a table, and Text in a sentence or more.
 type Doubt struct{ Kind, Label, Text string }
 
-// NotChecked returns every reason for which the instance is not fully checked. All readers use it, so that they agree on that.
+// NotChecked returns every reason for which the instance is not fully checked. All code that shows an instance uses it, so that the answers
+// agree.
 func (v *InstanceView) NotChecked() []Doubt {
 	return slices.Concat(v.doubtsAboutFaults(), v.doubtsAboutMissingSteps(), v.doubtsAboutRules(), v.doubtsAboutWaiting())
 }
 
-// doubtsAboutFaults returns a Doubt for each possible deviation, and one for an unknown order of steps that names no fault.
+// doubtsAboutFaults returns a reason why the instance is not fully checked for each possible deviation. It adds one if the order of the
+// steps is unknown, but no particular fault was stored for that.
 func (v *InstanceView) doubtsAboutFaults() (list []Doubt) {
 	for _, d := range v.PossibleDeviations() {
 		list = append(list, Doubt{"possible_deviation", "possible deviation", possible.Sentence(d) + " " + d.Remedy})
@@ -301,7 +308,8 @@ func (v *InstanceView) doubtsAboutFaults() (list []Doubt) {
 	return list
 }
 
-// doubtsAboutMissingSteps returns a Doubt for each lost commit and each missing step, and one if the instance's source had a gap.
+// doubtsAboutMissingSteps returns a reason why the instance is not fully checked for each lost commit and each missing step, and one if the
+// instance's source had a gap.
 func (v *InstanceView) doubtsAboutMissingSteps() (list []Doubt) {
 	for _, c := range v.LostCommits() {
 		list = append(list, Doubt{missingstep.LostCommit, "lost commit", describeLostCommit(c)})
@@ -349,10 +357,12 @@ func describeLostCommit(c *typesv1.LostCommit) string {
 	return fmt.Sprintf("The database of %q has lost %s before %s.", c.Source, strings.Join(slices.Compact(names), ", "), when)
 }
 
-// hadGap reports whether the instance had a resync after a gap of its source. Below feature.Resynced, only its history tells.
+// hadGap reports whether the instance had a resync after a gap of its source. Below feature.Resynced, the instance has no flag for that, so
+// the history is searched too.
 func (v *InstanceView) hadGap() bool { return v.resynced || v.history.LastWith(judge.PropertyGap) != 0 }
 
-// doubtsAboutRules returns a Doubt for each rule that could not be checked, and one for an event time that cannot be true.
+// doubtsAboutRules returns a reason why the instance is not fully checked for each rule that could not be checked, and one for an event
+// time that cannot be true.
 func (v *InstanceView) doubtsAboutRules() (list []Doubt) {
 	_, _, unchecked := v.Rules()
 	for _, rule := range unchecked {
@@ -365,7 +375,8 @@ func (v *InstanceView) doubtsAboutRules() (list []Doubt) {
 	return list
 }
 
-// doubtsAboutWaiting returns one Doubt each for the steps that are held, that were lost while held, and that await a verdict.
+// doubtsAboutWaiting returns up to three reasons why the instance is not fully checked: steps are held, held steps could not be applied,
+// and steps await their verdict.
 func (v *InstanceView) doubtsAboutWaiting() (list []Doubt) {
 	add := func(kind string, n int, what, why string) {
 		if n > 0 {
@@ -379,8 +390,8 @@ func (v *InstanceView) doubtsAboutWaiting() (list []Doubt) {
 	return list
 }
 
-// Links returns the identifiers of the instances that steps have named as related, the oldest first. more is set if older ones were
-// dropped.
+// Links returns the ids of the other instances that this instance's steps have named as related, the oldest first. more is set if the list
+// is incomplete, because it is bounded and has dropped older ids.
 func (v *InstanceView) Links() (links []string, more bool) {
 	return slices.Clone(v.rows.Record.GetLinks()), v.rows.Record.GetMoreLinks()
 }
@@ -393,7 +404,7 @@ func (v *InstanceView) Positions() (list []*typesv1.Position) {
 	return list
 }
 
-// PositionTimes returns when the last record of each source was read for the instance, in the order of Positions.
+// PositionTimes returns when the last record of each source was read for the instance. The sources have the same order as in Positions.
 func (v *InstanceView) PositionTimes() (list []time.Time) {
 	for _, p := range v.positions.All() {
 		list = append(list, time.Unix(0, p.Time))
@@ -401,8 +412,8 @@ func (v *InstanceView) PositionTimes() (list []time.Time) {
 	return list
 }
 
-// Story returns the metadata, steps and deviations of the instance, in the form that the diagnosis of a deviation reads. It is cheaper than
-// calling Step for each step, since it builds no explanations.
+// Story returns the metadata, steps and deviations of the instance, in the form from which package impact diagnoses a deviation. It is
+// cheaper than calling Step for each step, since it builds no explanations.
 func (v *InstanceView) Story() impact.Story {
 	order := v.InOrder()
 	story := impact.Story{Meta: v.Meta, Involved: v.deviations, Steps: make([]impact.Step, len(order))}
@@ -418,13 +429,14 @@ func (v *InstanceView) Story() impact.Story {
 	return story
 }
 
-// RowStory returns the Story of an instance whose actions stand for changes of database rows. For any other instance it returns an empty
-// story and nil. whole reports whether the story has every step with the given action since the instance began.
+// RowStory returns the metadata, steps and deviations of an instance, as Story does, if its actions stand for changes of database rows. The
+// function whole then reports whether the story has every step with the given action since the instance began. For any other instance,
+// RowStory returns an empty story and nil.
 func (v *InstanceView) RowStory() (story impact.Story, whole func(action string) bool) {
 	if v.version.RuleSet.Encoding() == nil {
 		return impact.Story{}, nil
 	}
-	isCut := v.Adopted || v.FirstKept > 1 || len(v.versionSpans) > 0 // an earlier version may have had other actions
+	isCut := v.Adopted || v.FirstKept > 1 || len(v.versionSpans) > 0 // before a migration, actions may have been different
 	lacksSteps := v.LacksStep || len(v.Lost) > 0 || len(v.Held) > 0
 	unrecorded := v.rows.Unrecorded()
 	return v.Story(), func(action string) bool { return !isCut && !lacksSteps && !slices.Contains(unrecorded, action) }

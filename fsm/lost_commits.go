@@ -22,8 +22,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// lostCommitHandler records in instances that the database of an outbox has lost commits, as in a failover. It is made for one loss and one
-// command. See "Lost commits" in doc.go.
+// lostCommitHandler records in instances that the database of an outbox has lost commits, as in a failover. One such event is called a
+// loss. A handler is made for one loss and one command. See "Lost commits" in doc.go.
 //
 // It never removes a step from a history. A step whose commit is lost is called undone, and an entry among the instance's missing steps
 // lists it. Applying a loss twice adds no second entry, and the ledger counts an instance once for each loss.
@@ -35,9 +35,9 @@ type lostCommitHandler struct {
 	loss lostOutboxCommits
 }
 
-// applyLostCommit applies the command MarkLostCommit to one identifier. The command exempts a row that the table still has, or infers rows
-// that were lost unread, or else records the stored and held steps of the lost relay rounds as undone. It ignores an instance that the
-// caller may not write.
+// applyLostCommit applies the command MarkLostCommit, which tells one identifier that the database of an outbox has lost commits. The
+// command has three forms: it exempts a row that the table still has, or infers rows that were lost before the relay read them, or else
+// records the stored and held steps of the lost relay rounds as undone. It ignores an instance that the caller may not write.
 func (m missingStepRecorder) applyLostCommit(c *statev1.MarkLostCommit) Result {
 	if m.entry.Level < feature.LostCommits {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.LostCommits)
@@ -57,8 +57,9 @@ func (m missingStepRecorder) applyLostCommit(c *statev1.MarkLostCommit) Result {
 	return Result{}
 }
 
-// rememberRound lets an instance remember the relay round of an outbox row that has just been stored as a step, with the result res. If the
-// row's commit was lost while the step was held, the step is recorded as undone at once.
+// rememberRound lets an instance remember the relay round in which the outbox row c was delivered, so that its step can be found if the
+// database loses that round. res is the result of storing the row as a step. If the row's commit was lost while the step was held, the step
+// is recorded as undone at once.
 func (m missingStepRecorder) rememberRound(c *statev1.Step, res Result) {
 	answer, _ := res.Value.(*StepResult)
 	stored := answer != nil && answer.Held == nil && answer.Effect < typesv1.Effect_EFFECT_UNCHANGED
@@ -80,14 +81,16 @@ func (m missingStepRecorder) rememberRound(c *statev1.Step, res Result) {
 	}
 }
 
-// deliveryOf returns the outbox and the relay round in which c was delivered, as the step seq. Both are 0 unless c is the row of an outbox.
+// deliveryOf returns the outbox and the relay round in which the step c was delivered, together with seq, its sequence number. Outbox and
+// round are 0 unless c is the row of an outbox.
 func deliveryOf(c *statev1.Step, seq uint64) rounds.Delivery {
 	r := c.GetObservation().GetReading()
 	return rounds.Delivery{Outbox: r.GetOutbox(), Round: r.GetRound(), Seq: seq}
 }
 
-// isRetake reports whether a row takes an undone step again, and so is no retry: it has the request id of a step whose commit was lost, and
-// was read after the loss. first is the remembered request with that id. in may be nil.
+// isRetake reports whether the outbox row c, whose request id is known already, is a new step and no retry. That is so if the database has
+// lost the commit of the step with that id, and the row was read after the loss was noticed. The parameter first is the remembered request
+// with that id. The instance may be nil.
 func isRetake(in *judge.Instance, c *statev1.Step, first requests.Request) bool {
 	if in == nil || first.Kind != requests.Step || first.Incarnation != in.Incarnation {
 		return false
@@ -99,8 +102,8 @@ func isRetake(in *judge.Instance, c *statev1.Step, first requests.Request) bool 
 	})
 }
 
-// exemptRow exempts the stored or held step of a row from the loss, since the table still has the row. It moves the step into the last
-// relay round that the database has kept. rec may be nil.
+// exemptRow keeps the stored or held step of an outbox row from being undone, since the table still has the row although its database has
+// lost commits. It moves the step into the last relay round that the database has kept. rec may be nil.
 func (lh lostCommitHandler) exemptRow(key Key, rec *judge.InstanceRecord, requestID string) {
 	lh.editHeld(key, func(held *statev1.Step) {
 		if held.GetRequestId() == requestID {
@@ -124,7 +127,8 @@ func (lh lostCommitHandler) exemptRow(key Key, rec *judge.InstanceRecord, reques
 	lh.shard.storeRecord(rec)
 }
 
-// editHeld replaces those held steps of an identifier that have come in the lost relay rounds by copies, which edit changes.
+// editHeld changes those held steps of an identifier that have come in relay rounds which the outbox's database has lost. It replaces each
+// by a copy, and calls edit on the copy.
 func (lh lostCommitHandler) editHeld(key Key, edit func(*statev1.Step)) {
 	steps := slices.Clone(lh.shard.heldStepsOf(key).all())
 	for i, st := range steps {
@@ -136,7 +140,8 @@ func (lh lostCommitHandler) editHeld(key Key, edit func(*statev1.Step)) {
 	lh.shard.setHeld(key, steps)
 }
 
-// recordStored records the stored steps that an instance has had in the lost relay rounds as undone, if there are any. rec may be nil.
+// recordStored records as undone those stored steps of an instance that came in relay rounds which the outbox's database has lost, if there
+// are any. rec may be nil.
 func (lh lostCommitHandler) recordStored(rec *judge.InstanceRecord) {
 	in := rec.Instance()
 	if in == nil {
@@ -157,13 +162,14 @@ func (lh lostCommitHandler) recordStored(rec *judge.InstanceRecord) {
 	lh.addEntry(rec, missingStep)
 }
 
-// missingStepFor returns the entry that records the steps with the sequence numbers in lost as undone, with the states to which the
-// instance may have gone back. Its time lies just after the last of these steps.
+// missingStepFor returns the entry for an instance's missing steps which says that some of its stored steps are undone, because their
+// database has lost the commits. The parameter lost has their sequence numbers. The entry lists the states to which the instance may have
+// gone back, and its time lies just after the last of these steps.
 func (lh lostCommitHandler) missingStepFor(in *judge.Instance, lost []uint64) *statev1.MissingStep {
 	version, h := lh.judge.Spec(in.Spec), &in.History
 	undone, last := &statev1.Undone{Since: math.MaxInt64}, int64(0)
 	var steps []*typesv1.UndoneStep
-	follows := false // the step before was undone too, and has changed the state or followed one that has
+	follows := false // set once a series of consecutive undone steps has given its state to go back to
 	for _, seq := range lost {
 		if !h.Has(seq) {
 			steps = append(steps, &typesv1.UndoneStep{Seq: seq})
@@ -182,7 +188,7 @@ func (lh lostCommitHandler) missingStepFor(in *judge.Instance, lost []uint64) *s
 	}
 	slices.Sort(undone.BackTo)
 	undone.BackTo, undone.Commit = slices.Compact(undone.BackTo), lh.loss.describe(steps)
-	for _, m := range in.Missing.Undoing() { // a restore may go back beyond an earlier loss
+	for _, m := range in.Missing.Undoing() { // come after earlier losses of this database, which may now have gone back further
 		if m.Undone.Commit.Source == lh.loss.GetSource() {
 			last = max(last, m.From)
 		}
@@ -191,8 +197,8 @@ func (lh lostCommitHandler) missingStepFor(in *judge.Instance, lost []uint64) *s
 	return &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: after, Until: after, EventTime: after, Seq: in.Seq, Undone: undone}
 }
 
-// forgetVersions drops the row versions of the outbox's steps that happened at since or later, so that only their times order them. The
-// database will give the same versions to other steps.
+// forgetVersions removes the row versions from the steps of an outbox whose database has lost commits, since the database will give the
+// same versions to other steps. Only their times order these steps then. It leaves the steps that happened before the time since.
 func (lh lostCommitHandler) forgetVersions(in *judge.Instance, since int64) {
 	for seq := in.History.First; in.History.Has(seq); seq++ {
 		st := *in.History.At(seq)
@@ -204,8 +210,8 @@ func (lh lostCommitHandler) forgetVersions(in *judge.Instance, since int64) {
 	}
 }
 
-// addEntry adds the entry for a loss to the missing steps of a live instance, and withdraws what it could explain. The ledger counts the
-// instance once for the loss.
+// addEntry adds an entry about lost commits to the missing steps of a live instance, and withdraws the findings that it could explain. The
+// ledger counts the instance only once for each failover of the database.
 func (lh lostCommitHandler) addEntry(rec *judge.InstanceRecord, missingStep *statev1.MissingStep) {
 	in := rec.Live
 	if !slices.ContainsFunc(in.Missing, lh.loss.ownsEntry) {
@@ -215,8 +221,9 @@ func (lh lostCommitHandler) addEntry(rec *judge.InstanceRecord, missingStep *sta
 	lh.excuseBy(rec, lh.judge.Spec(in.Spec), in.Missing.With(missingStep))
 }
 
-// recordUnread gives an instance a missing step for rows that the database lost before the relay read them, but only if such rows would
-// explain one of its faults. Without an instance, it checks whether the beginning may be lost. rec may be nil.
+// recordUnread gives an instance a missing step for outbox rows that the database lost before the relay read them, but only if such rows
+// would explain one of its faults. If the identifier has no instance, it checks whether its beginning may be among these rows. rec may be
+// nil.
 func (lh lostCommitHandler) recordUnread(key Key, rec *judge.InstanceRecord) {
 	if rec != nil && slices.ContainsFunc(*rec.MissingSteps(), lh.loss.ownsInferredEntry) {
 		return
@@ -233,7 +240,7 @@ func (lh lostCommitHandler) recordUnread(key Key, rec *judge.InstanceRecord) {
 	if lh.loss.mayHaveAction("") {
 		undone.Commit = lh.loss.describe(lh.guessUnreadSteps(version, in))
 	}
-	missingStep.Undone = nil // only a missing step may explain the fault
+	missingStep.Undone = nil // test whether the lost rows alone explain a fault, without going back to an earlier state
 	draft.Missing, draft.Possible = missingstep.Steps{missingStep}, nil
 	x := judge.FaultExcuser{Judge: lh.judge, Version: version, Key: key, In: &draft}
 	explained := slices.DeleteFunc(lh.loss.suspectSteps(in), func(seq uint64) bool { return !x.ExplainsStep(seq) })
@@ -247,8 +254,8 @@ func (lh lostCommitHandler) recordUnread(key Key, rec *judge.InstanceRecord) {
 	lh.addEntry(rec, missingStep)
 }
 
-// guessUnreadSteps guesses the lost steps of an outbox whose actions are unknown: one for each action of the specification that no other
-// reporter has lately taken in the instance.
+// guessUnreadSteps guesses which steps an outbox's database has lost before the relay read them, if the actions of that outbox are unknown.
+// It returns one step for each action of the specification, except for those that the instance has lately had from elsewhere.
 func (lh lostCommitHandler) guessUnreadSteps(version *judge.SpecVersionState, in *judge.Instance) (steps []*typesv1.UndoneStep) {
 	all, taken := in.Rounds.All(), map[string]bool{}
 	for _, seq := range in.History.UpTo(in.Latest(), rounds.Exact) {
@@ -265,8 +272,8 @@ func (lh lostCommitHandler) guessUnreadSteps(version *judge.SpecVersionState, in
 	return steps
 }
 
-// recordUnreadBeginning records the beginning of an unknown instance as missing, and the outbox's steps after it, if a held step of the
-// identifier may be waiting for rows that were lost unread.
+// recordUnreadBeginning handles an identifier without an instance, after an outbox's database has lost rows before the relay read them. If
+// a held step may be waiting for such rows, it records the instance's beginning as missing, and also the outbox's steps after it.
 func (lh lostCommitHandler) recordUnreadBeginning(key Key) {
 	missingStep := lh.loss.missingStepForUnread(func(string) bool { return true })
 	missingStep.Specs = slices.Clone(lh.loss.specs)
@@ -286,32 +293,34 @@ func (lh lostCommitHandler) recordUnreadBeginning(key Key) {
 	}
 }
 
-// lostOutboxCommits describes the commits that the database of one outbox has lost: those of a range of relay rounds, or rows that the relay has
-// never read. A round is the relay's epoch, a growing number that it writes into the table after it has read rows.
+// lostOutboxCommits describes the commits that the database of one outbox has lost: those of a range of relay rounds, or rows that the
+// relay has never read. A round is the relay's epoch, a growing number that it writes into the table after it has read rows.
 type lostOutboxCommits struct {
 	*typesv1.CommitLoss
-	// specs has the specifications that the caller who reports the loss may write. None means all.
+	// specs has the specifications whose instances may be changed: those that the caller who reports the lost commits may write. An empty
+	// list means all.
 	specs machine.SpecScope
 }
 
-// covers reports whether a step was delivered from this outbox in a relay round that is lost.
+// covers reports whether the delivery d of a step is among the lost commits: it came from their outbox, in a relay round that is lost.
 func (l lostOutboxCommits) covers(d rounds.Delivery) bool {
 	return d.Outbox == l.GetOutbox() && l.GetKeptRound() < d.Round && d.Round <= l.GetLastRound()
 }
 
-// coversHeld reports whether a held step has come in a lost relay round, is not flagged as undone yet, and may be changed by the caller.
+// coversHeld reports whether a held step is yet to be flagged as undone: it came in a relay round that the database has lost, has no such
+// flag, and belongs to a specification that the reporter of the lost commits may write.
 func (l lostOutboxCommits) coversHeld(st heldStep) bool {
 	isUndone := st.cmd.GetObservation().GetUndoneBy() != nil
 	return l.covers(deliveryOf(st.cmd, 0)) && !isUndone && scopeOf(st.cmd).Within(l.specs)
 }
 
-// keptRoundTime returns the last relay round that the database has kept as a time, in Unix nanoseconds. A round is at most the cluster's
-// time in Unix milliseconds, so the lost steps were delivered after that.
+// keptRoundTime converts the last relay round that the outbox's database has kept into a time, in Unix nanoseconds. The number of a round
+// is at most the cluster's time in Unix milliseconds, so the steps of the lost rounds were delivered after the result.
 func (l lostOutboxCommits) keptRoundTime() int64 {
 	return int64(l.GetKeptRound()) * int64(time.Millisecond)
 }
 
-// describe returns the description of the loss that users see in an instance, with the given steps as the lost ones.
+// describe returns the description of the lost commits that users see in an instance, with the given steps as the ones that were lost.
 func (l lostOutboxCommits) describe(steps []*typesv1.UndoneStep) *typesv1.LostCommit {
 	return &typesv1.LostCommit{
 		Source: strings.Clone(l.GetSource()), Time: timestamppb.New(time.Unix(0, l.GetTime())),
@@ -319,33 +328,36 @@ func (l lostOutboxCommits) describe(steps []*typesv1.UndoneStep) *typesv1.LostCo
 	}
 }
 
-// ownsEntry reports whether the entry of a missing step was made for this loss.
+// ownsEntry reports whether m, an entry among an instance's missing steps, was made for these lost commits: it has their source and time.
 func (l lostOutboxCommits) ownsEntry(m *statev1.MissingStep) bool {
 	c := m.GetUndone().GetCommit()
 	return c != nil && c.Source == l.GetSource() && c.Time.AsTime().UnixNano() == l.GetTime()
 }
 
-// A database may lose a payment before its relay reads the row, and after another service has heard of it. The only trace is a shipment at
-// that time that looks forbidden. So only those instances get a missing step whose fault a row of that outbox would explain.
+// The following methods are about rows that an outbox's database has lost before its relay read them. For example, it may lose a payment
+// after another service has heard of it. The only trace is a shipment at that time that looks forbidden. So an instance gets a missing step
+// only if a row of that outbox would explain one of its faults.
 
-// mayHaveCaused reports whether a step at a time may have followed from a row that was lost unread.
+// mayHaveCaused reports whether a step at the given time may be another service's reaction to an outbox row that the database lost before
+// the relay read it.
 func (l lostOutboxCommits) mayHaveCaused(at int64) bool {
 	return l.GetUnread().GetFrom() <= at && at <= l.GetUnread().GetUntil()
 }
 
-// mayHaveAction reports whether a row that was lost unread may have had an action. For the empty action, it reports whether the outbox's
-// actions are unknown.
+// mayHaveAction reports whether an outbox row that the database lost before the relay read it may have had the given action. For the empty
+// action, it reports whether the outbox's actions are unknown.
 func (l lostOutboxCommits) mayHaveAction(action string) bool {
 	return slices.Contains(l.GetUnread().GetActions(), action) || slices.Contains(l.GetUnread().GetActions(), "")
 }
 
-// ownsInferredEntry reports whether the entry of a missing step was made for this loss, and stands for rows that the relay has never read.
+// ownsInferredEntry reports whether m, an entry among an instance's missing steps, was made for these lost commits, and stands for rows
+// that the relay has never read.
 func (l lostOutboxCommits) ownsInferredEntry(m *statev1.MissingStep) bool {
 	return l.ownsEntry(m) && m.Undone.Commit.Inferred
 }
 
-// suspectSteps returns the sequence numbers of the steps of an instance that are at fault, did not come from this outbox, and may have
-// followed from a row that was lost unread.
+// suspectSteps returns the sequence numbers of an instance's faulty steps that may be explained by outbox rows which the database lost
+// before the relay read them. Such a step did not come from that outbox, and happened when other services may have acted on the rows.
 func (l lostOutboxCommits) suspectSteps(in *judge.Instance) (list []uint64) {
 	for seq := max(in.History.First, 2); in.History.Has(seq); seq++ {
 		st := in.History.At(seq)
@@ -357,19 +369,22 @@ func (l lostOutboxCommits) suspectSteps(in *judge.Instance) (list []uint64) {
 	return list
 }
 
-// hasSent reports whether the deliveries of an instance show that its step seq has come from this outbox.
+// hasSent reports whether the step seq of an instance has come from the outbox that has lost commits. The parameter all says from which
+// outbox, and in which relay round, the instance's steps were delivered.
 func (l lostOutboxCommits) hasSent(all []rounds.Delivery, seq uint64) bool {
 	return slices.ContainsFunc(all, func(d rounds.Delivery) bool { return d.Seq == seq && d.Outbox == l.GetOutbox() })
 }
 
-// mayIncludeBeginningOf reports whether a held step of another reporter may be waiting for a beginning that was lost unread.
+// mayIncludeBeginningOf reports whether the outbox rows that the database lost before the relay read them may include the beginning for
+// which the held step st waits. It is false for a step from the same outbox.
 func (l lostOutboxCommits) mayIncludeBeginningOf(st heldStep) bool {
 	isOwn := deliveryOf(st.cmd, 0).Outbox == l.GetOutbox()
 	return !isOwn && l.mayHaveAction(spec.Initialisation) && l.mayHaveCaused(st.happened())
 }
 
-// missingStepForUnread returns the entry for the rows that were lost unread. It has those actions of the outbox for which include is true,
-// or stands for any action if they are unknown. The caller sets until when the steps may have happened.
+// missingStepForUnread returns a missing step that stands for the outbox rows which the database lost before the relay read them. It has
+// those actions of the outbox for which include returns true, or stands for any action if they are unknown. The caller sets its field
+// Until, the latest time at which the steps may have happened.
 func (l lostOutboxCommits) missingStepForUnread(include func(action string) bool) *statev1.MissingStep {
 	from := l.GetUnread().GetFrom()
 	missingStep := &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: from, Until: from, EventTime: from}
@@ -387,28 +402,29 @@ func (l lostOutboxCommits) missingStepForUnread(include func(action string) bool
 }
 
 const (
-	// lossPageSize is how many instances of a specification one call of LossSearch.Page looks at.
+	// lossPageSize is how many instances of a specification one page of the search for lost commits looks at (LossSearch.Page).
 	lossPageSize = 1000
-	// lossClockSkew is how far the clock of a shard may be behind the clocks that have dated a loss.
+	// lossClockSkew is how far the clock of a shard may be behind the clocks that have dated the lost commits of an outbox. The search for
+	// the affected instances begins that much earlier.
 	lossClockSkew = 5 * time.Minute
 )
 
 // LossSearch finds the identifiers of a shard that are affected when the database of an outbox has lost commits, and returns the commands
-// that record the loss in them. It changes nothing itself, and holds the lock of its shard only briefly.
+// that record this in their instances. It changes nothing itself, and holds the lock of its shard only briefly.
 type LossSearch struct {
 	shard     *Shard
 	namespace string
 	loss      lostOutboxCommits
 }
 
-// SearchLoss returns the search for the identifiers that a loss of commits affects, among some specifications of a namespace. No
-// specifications means all.
+// SearchLoss returns a search for the identifiers of a namespace that are affected when the database of an outbox has lost commits. It is
+// limited to the specifications in specs, unless that is empty.
 func (s *Shard) SearchLoss(namespace string, specs []string, loss *typesv1.CommitLoss) LossSearch {
 	return LossSearch{s, namespace, lostOutboxCommits{loss, specs}}
 }
 
-// Keep returns the command that exempts the step of a row from the loss, since the table still has the row, or nil if none is needed. id is
-// the row's instance, and requestID its request id.
+// Keep returns the command that keeps the step of an outbox row from being undone, since the table still has the row although its database
+// has lost commits. It returns nil if no command is needed. id is the row's instance, and requestID its request id.
 func (x LossSearch) Keep(id, requestID string) (cmd *statev1.Command) {
 	key := Key{Namespace: x.namespace, ID: id}
 	x.shard.withReadLock(func() {
@@ -419,8 +435,9 @@ func (x LossSearch) Keep(id, requestID string) (cmd *statev1.Command) {
 	return cmd
 }
 
-// Page returns the commands for one page of instances, which begins after the id in after, or at the first id if that is empty. Unless last
-// is empty, the search must go on with Page(last).
+// Page looks at one page of the shard's instances, and returns the commands that record the lost commits in those that are affected. The
+// parameter after is the id behind which the page begins, or empty for the first page. If the result last is not empty, the search must go
+// on with Page(last).
 func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 	specs := x.loss.specs
 	if len(specs) == 0 {
@@ -440,7 +457,7 @@ func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 				if x.concerns(rec) {
 					cmds = append(cmds, x.command(h.Key, ""))
 				}
-				if rec != nil && recordstore.HasSegments(rec) { // find has counted only the head
+				if rec != nil && recordstore.HasSegments(rec) { // the query has counted only the head of a long record
 					bytes += recordstore.ViewBytes(rec)
 				}
 			}
@@ -455,8 +472,8 @@ func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 	return cmds, last
 }
 
-// Held returns the commands for the identifiers whose held steps the loss affects. Apply them before those of Page, since a held step may
-// be stored at any time.
+// Held returns the commands that record the lost commits for the identifiers whose held steps are affected. Apply them before the commands
+// for stored steps, which Page returns, since a held step may be stored at any time.
 func (x LossSearch) Held() (cmds []*statev1.Command) {
 	x.shard.withReadLock(func() {
 		x.shard.held.Ascend(&heldSteps{key: Key{Namespace: x.namespace}}, func(h *heldSteps) bool {
@@ -469,8 +486,9 @@ func (x LossSearch) Held() (cmds []*statev1.Command) {
 	return cmds
 }
 
-// earliestStoreTime returns a time before which no step that the loss affects was stored. It is zero if the kept relay round lies after the
-// time of the loss: a clock has been far ahead then, and the round tells nothing.
+// earliestStoreTime returns a time before which no step was stored that the lost commits affect, so that older instances can be skipped. It
+// derives that from the last relay round that the database has kept, whose number is a time. It returns zero if that lies after the commits
+// were found to be lost: a clock has been far ahead then, and the round tells nothing.
 func (x LossSearch) earliestStoreTime() time.Time {
 	if unread := x.loss.GetUnread(); unread != nil {
 		return time.Unix(0, unread.GetFrom()).Add(-lossClockSkew)
@@ -481,8 +499,8 @@ func (x LossSearch) earliestStoreTime() time.Time {
 	return time.Unix(0, x.loss.keptRoundTime()).Add(-lossClockSkew)
 }
 
-// concerns reports whether the loss affects the instance of a record: it has a step of a lost relay round, or a fault that rows which were
-// lost unread may explain. rec may be nil.
+// concerns reports whether the lost commits of an outbox affect the instance in rec: it has a step of a lost relay round, or a fault that
+// may be explained by rows which were lost before the relay read them. rec may be nil.
 func (x LossSearch) concerns(rec *judge.InstanceRecord) bool {
 	switch in := rec.Instance(); {
 	case in == nil:
@@ -494,7 +512,7 @@ func (x LossSearch) concerns(rec *judge.InstanceRecord) bool {
 	}
 }
 
-// concernsHeld reports whether the loss affects one of the held steps of an identifier. h may be nil.
+// concernsHeld reports whether the lost commits of an outbox affect one of h, the held steps of an identifier. h may be nil.
 func (x LossSearch) concernsHeld(h *heldSteps) bool {
 	if x.loss.GetUnread() != nil {
 		return slices.ContainsFunc(h.all(), x.loss.mayIncludeBeginningOf)
@@ -502,7 +520,8 @@ func (x LossSearch) concernsHeld(h *heldSteps) bool {
 	return slices.ContainsFunc(h.all(), x.loss.coversHeld)
 }
 
-// command returns the command MarkLostCommit for an identifier. kept is the request id of a row to exempt from the loss, or empty.
+// command returns the command that tells an identifier of the lost commits of an outbox. If kept is not empty, the command instead exempts
+// the row with that request id, which the table still has.
 func (x LossSearch) command(key Key, kept string) *statev1.Command {
 	cmd := &statev1.MarkLostCommit{Key: key.Proto(), Loss: x.loss.CommitLoss, Kept: kept, Specs: x.loss.specs}
 	return &statev1.Command{Kind: &statev1.Command_MarkLostCommit{MarkLostCommit: cmd}}

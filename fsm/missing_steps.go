@@ -24,8 +24,8 @@ import (
 )
 
 // missingStepRecorder records the steps that have happened but are not stored, and withdraws the findings that they could explain. It has
-// no state of its own: the entries lie in Instance.Missing, or in InstanceRecord.MissingBeforeInit while there is no instance. See "Missing
-// steps" in the comments of this package and of package judge.
+// no state of its own: each such step gets an entry in Instance.Missing, or in InstanceRecord.MissingBeforeInit while there is no instance.
+// See "Missing steps" in the comments of this package and of package judge.
 //
 // An entry is no step of the history, and takes no sequence number. A request that is reported missing twice gets one entry, and an
 // instance keeps at most missingstep.MaxSteps entries.
@@ -51,24 +51,26 @@ func (m missingStepRecorder) active() bool {
 type missingStepNotice struct {
 	// step has what is known of the missing step.
 	step *statev1.Step
-	// reason is one of package missingstep, such as missingstep.Refused. arrived is when the step, or else the news, reached the shard.
+	// reason says why the step is missing, such as missingstep.Refused. arrived is when the step reached the shard or, if it never did,
+	// when the news of it did.
 	reason  string
 	arrived int64
-	// several is set if further steps may be missing that cannot be told apart from this one.
+	// several is set if the notice may stand for more than one missing step, since further ones cannot be told apart from this one.
 	several bool
-	// mayLower is set if the step's data, which the notice lacks, had a negative number, so that the step may have lowered a sum.
+	// mayLower is set if the missing step had a negative number in its data, and so may have lowered a sum that a rule keeps. The notice
+	// does not carry the data itself.
 	mayLower bool
 }
 
 // recordStep records that the one step c has happened but is not stored, so that the faults which it could explain are not held against its
-// instance. reason is one of package missingstep, and arrived is when the step reached the shard.
+// instance. reason says why, such as missingstep.Refused, and arrived is when the step reached the shard.
 func (m missingStepRecorder) recordStep(c *statev1.Step, reason string, arrived int64) {
 	m.recordNotice(missingStepNotice{step: c, reason: reason, arrived: arrived})
 }
 
-// recordNotice adds an entry for a missing step to its instance, or to its identifier if there is no instance, and withdraws what the step
-// could explain. It ignores a request that would have been no step, a step of an event log, a step that is meant for another instance, and
-// one whose sender may not write the instance.
+// recordNotice adds an entry for a missing step to its instance, or to its identifier if there is no instance, and withdraws the findings
+// that the step could explain. It ignores a request that would have been no step, a step of an event log, a step that is meant for another
+// instance, and one whose sender may not write the instance.
 func (m missingStepRecorder) recordNotice(notice missingStepNotice) {
 	c := notice.step
 	mode := c.GetObservation().GetMode()
@@ -97,9 +99,10 @@ func (m missingStepRecorder) recordNotice(notice missingStepNotice) {
 	}
 }
 
-// withEntry returns the entries with that of a newly missing step as the last, on its own or merged with an entry that may be for the same
-// step. isNew is false if the entries cover the step already: the caller then ignores the result. counted is set if rules count steps with
-// this action. withEntry also completes missing from the notice.
+// withEntry adds a newly missing step to entries, the missing steps of an identifier. In the result it comes last, on its own or merged
+// with an entry that may be for the same step. isNew is false if the step was recorded already: the caller then ignores the result. The
+// parameter missing is the new entry, which withEntry also completes from the notice. counted is set if rules remember steps with its
+// action, as in a total.
 func (m missingStepRecorder) withEntry(entries missingstep.Steps, missing *statev1.MissingStep, notice missingStepNotice, counted bool) (_ missingstep.Steps, isNew bool) {
 	i := entries.Find(missing)
 	if m.entry.Level < feature.OneStep {
@@ -109,7 +112,7 @@ func (m missingStepRecorder) withEntry(entries missingstep.Steps, missing *state
 	missing.MayLower = missing.MayLower || notice.mayLower || unnamedAndNegative
 	if !notice.several {
 		missing.Steps = 1
-	} else if missing.Request == 0 && len(missing.Actions) == 0 { // the time is only that of the first step
+	} else if missing.Request == 0 && len(missing.Actions) == 0 { // the event time is only that of the first of several steps
 		missing.Until = notice.arrived
 	}
 	switch {
@@ -118,25 +121,26 @@ func (m missingStepRecorder) withEntry(entries missingstep.Steps, missing *state
 	case !missingstep.OnlySameTime(entries[i], missing):
 		reusesID := notice.several && notice.reason == missingstep.Refused
 		return entries.Absorbing(i, missing), reusesID
-	case counted: // the postings of a transaction share a time, and each needs its own entry
+	case counted: // steps of one transaction share a time, and a rule's total needs an entry for each
 		return entries.With(missing), true
 	}
-	return entries.Absorbing(i, missing), true // a retry under a new id, or another step
+	return entries.Absorbing(i, missing), true // only the times agree: a retry under a new request id, or another step
 }
 
-// excuseBy replaces the entries for the missing steps of a live instance, withdraws the findings that the last entry could explain, and
-// stores the record. It replays the steps after that entry if it can, and otherwise withdraws their findings directly.
+// excuseBy makes entries the list of a live instance's missing steps, withdraws the findings that the last of them could explain, and
+// stores the instance. It replays the steps after that missing step if it can, and otherwise withdraws their findings directly.
 func (m missingStepRecorder) excuseBy(rec *judge.InstanceRecord, version *judge.SpecVersionState, entries missingstep.Steps) {
 	in, missing := rec.Live, entries[len(entries)-1]
 	draft := *in
 	draft.Missing = entries
-	if m.entry.Level < feature.OneStep { // later levels merge only after the withdrawals
+	if m.entry.Level < feature.OneStep { // later feature levels merge excess entries only after findings are withdrawn
 		draft.Missing = entries.LegacyBounded()
 	}
 	x := judge.FaultExcuser{Judge: m.judge, Version: version, Key: rec.Key, In: in}
 	first := x.FirstSeqAfterMissing(missing)
 	var revision *judge.HistoryRevision
-	inReach := in.Migrated < first && !x.AnyForgotten(x.EarliestRecentMissing(missing)) // a replay knows only the present version and the history
+	// A replay cannot reach the steps from before a migration, nor those that have left the history.
+	inReach := in.Migrated < first && !x.AnyForgotten(x.EarliestRecentMissing(missing))
 	if inReach && first <= in.Seq && m.judge.ReordersSteps(version, in) {
 		revision = m.judge.Revise(rec, version, &draft, in.FirstRankFrom(first))
 	}
@@ -154,7 +158,7 @@ func (m missingStepRecorder) excuseBy(rec *judge.InstanceRecord, version *judge.
 	m.shard.storeRecord(rec)
 }
 
-// mergeIfTooMany merges two entries for missing steps, if an instance has one more than missingstep.MaxSteps.
+// mergeIfTooMany keeps the list of an instance's missing steps bounded: if it has more than missingstep.MaxSteps entries, two are merged.
 func (m missingStepRecorder) mergeIfTooMany(version *judge.SpecVersionState, in *judge.Instance) {
 	if m.entry.Level < feature.OneStep {
 		in.Missing = in.Missing.LegacyBounded()
@@ -163,12 +167,13 @@ func (m missingStepRecorder) mergeIfTooMany(version *judge.SpecVersionState, in 
 	in.Missing = in.Missing.Bounded(func() []int64 { return version.TimesOfFindings(in) })
 }
 
-// recordBeforeInit records a missing step for an identifier without an instance, so that the instance gets the entry when it begins. Until
-// then the record is kept like a tombstone. rec may be nil.
+// recordBeforeInit records a missing step for an identifier without an instance, so that the instance gets it when it begins. Until then
+// the identifier's record is kept like a tombstone. rec may be nil.
 func (m missingStepRecorder) recordBeforeInit(rec *judge.InstanceRecord, notice missingStepNotice) {
 	c := notice.step
 	if rec == nil {
-		crowded := m.shard.records.Len()-m.shard.liveCount >= m.shard.retention.maxTombstones()/2 // wrong identifiers must not push out true tombstones
+		// Steps with mistaken ids must not push out real tombstones.
+		crowded := m.shard.records.Len()-m.shard.liveCount >= m.shard.retention.maxTombstones()/2
 		if crowded || m.shard.erasedInitRequests.mayHaveErased(KeyOf(c.GetKey())) {
 			return
 		}
@@ -177,11 +182,12 @@ func (m missingStepRecorder) recordBeforeInit(rec *judge.InstanceRecord, notice 
 	missing := judge.NewMissingStep(c, notice.reason, notice.arrived)
 	completeSkippedEntry(rec, missing, c)
 	full := len(rec.MissingBeforeInit) == missingstep.MaxSteps && m.entry.Level < feature.OneStep
-	ofEarlierInstance := rec.Incarnation|c.GetIncarnation() != 0 && !isSkipped(c) // a source may bring its instance back
+	// A record that spex ingest could not map is an exception: its source may bring an ended instance back.
+	ofEarlierInstance := rec.Incarnation|c.GetIncarnation() != 0 && !isSkipped(c)
 	if ofEarlierInstance || full {
 		return
 	}
-	if m.entry.Level >= feature.AllHoles { // no specification tells the tolerance yet, or which fields are amounts
+	if m.entry.Level >= feature.AllHoles { // without an instance, the clock tolerance and the fields that rules sum are unknown
 		missing.Until = min(missing.Until+int64(spec.DefaultClockTolerance), notice.arrived)
 		missing.MayLower = rules.Data(c.GetData()).HasNegative()
 	}
@@ -199,9 +205,9 @@ func (m missingStepRecorder) recordBeforeInit(rec *judge.InstanceRecord, notice 
 	}
 }
 
-// excuseByUninserted withdraws the broken rules that a late step could explain, which cannot get its rank and is about to be taken at the
-// end. It leaves no entry for a missing step, since the totals are whole from that step on. Unless the step is late only within the clock
-// tolerance, the instance also remembers that it has a step out of order.
+// excuseByUninserted handles a late step that cannot be inserted where it happened, and is about to be appended to the history instead. It
+// withdraws the findings of broken rules that the step could explain. It records no missing step, since the rules' totals include the step
+// from now on. Unless it is late only within the clock tolerance, the instance also remembers that it has a step out of order.
 func (m missingStepRecorder) excuseByUninserted(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step, req *judge.StepRequest, withinTolerance bool) {
 	in := rec.Live
 	if m.active() && !withinTolerance {
@@ -219,7 +225,8 @@ func (m missingStepRecorder) excuseByUninserted(rec *judge.InstanceRecord, versi
 }
 
 // applyRefusal applies the command RefuseStep, which has two uses. It refuses a step because an earlier step of its instance was refused,
-// and records it like any refused step. Or, with the field missing, it only reports a step that has reached no shard.
+// and records it as missing like any refused step. Or, if the command's field Missing gives a reason, it only records as missing a step
+// that has reached no shard.
 func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
 	step := c.GetStep()
 	switch {
@@ -237,8 +244,8 @@ func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
 	return Result{}
 }
 
-// recordRefused records a refused step as missing, if the reason of the refusal means that the instance lacks it. The other reasons say
-// that the step was not meant for this instance, that it was meant only under a condition, or that it will be sent again.
+// recordRefused records a refused step as missing, if the reason of the refusal, the parameter why, means that the instance lacks it. The
+// other reasons say that the step was not meant for this instance, that it was meant only under a condition, or that it will be sent again.
 func (m missingStepRecorder) recordRefused(c *statev1.Step, why typesv1.Reason) {
 	if !m.active() || cmp.Or(c.GetAction(), c.GetToState()) == "" || rowWaits(c, why) {
 		return
@@ -275,8 +282,8 @@ func (m missingStepRecorder) hasArrived(c *statev1.Step) bool {
 	return c.GetAction() == spec.Initialisation || found && h.Has(e.Seq) && h.At(e.Seq).T.Action == c.GetAction()
 }
 
-// A cause that never comes is a missing step. Nothing tells its action, and it may have had causes of its own. So its entry stands for any
-// steps, from the stored step before the cause until the step that has named it.
+// A held step waits for an earlier step that it names as its cause. A cause that never comes is a missing step. Nothing tells its action,
+// and it may have had causes of its own. So its entry stands for any steps, from the stored step before the cause until the held step.
 
 // recordCauses records as missing, and counts, the causes for which the held step st of a live instance has waited in vain. ids are their
 // request ids.
@@ -301,7 +308,7 @@ func (m missingStepRecorder) recordCauses(rec *judge.InstanceRecord, st heldStep
 			Reason: missingstep.Cause, Request: unnamedRequestHash(id), From: in.QuietSince(earliest), EventTime: until,
 			Until: in.LatestTimeBeforeHeld(st.cmd, until, version.TimeSettings.Tolerance), Seq: in.Seq, MayLower: version.HasNegativeAmounts(in),
 		}
-		if st.cmd.GetEventTime() == 0 || !m.judge.ReordersSteps(version, in) { // the held step goes to the end
+		if st.cmd.GetEventTime() == 0 || !m.judge.ReordersSteps(version, in) { // the held step will be appended, not inserted by its time
 			missingStep.Until = m.entry.Now
 		}
 		m.excuseBy(rec, version, in.Missing.With(missingStep))
@@ -309,21 +316,23 @@ func (m missingStepRecorder) recordCauses(rec *judge.InstanceRecord, st heldStep
 	}
 }
 
-// lostCausesKey returns the key under which the ledger counts the causes that have not arrived, for the specification of a record.
+// lostCausesKey returns the key under which the ledger counts the causes that held steps have waited for in vain, for the specification of
+// the instance in rec.
 func lostCausesKey(rec *judge.InstanceRecord) ledger.Key {
 	return ledger.OutcomeKey(rec.Key.Namespace, rec.Spec.Name, "", ledger.CauseLost)
 }
 
-// uncountArrivedCause takes the request with an id out of the ledger's count of causes that have not arrived, if its step has just removed
-// its entry as a missing cause. before has the instance's entries from before the step.
+// uncountArrivedCause corrects the ledger when a step arrives after all, for which a held step had waited in vain: it takes the step out of
+// the count of causes that never came. id is the step's request id. The parameter before has the instance's missing steps from before the
+// step was applied.
 func (m missingStepRecorder) uncountArrivedCause(rec *judge.InstanceRecord, before missingstep.Steps, id string) {
 	if awaitsCause(before, id) && !awaitsCause(*rec.MissingSteps(), id) {
 		m.judge.Ledger.Withdraw(lostCausesKey(rec), 1)
 	}
 }
 
-// remembersRequestsSince returns from which time on a live instance knows the request ids of its steps, or 0 if it knows all. A cause from
-// before then is not known to be missing, since it may be a stored step whose id is forgotten.
+// remembersRequestsSince returns from which time on a live instance knows the request ids of its steps, or 0 if it knows all. If a held
+// step names a cause from before then, that is not known to be missing: it may be a stored step whose id is forgotten.
 func remembersRequestsSince(r *judge.InstanceRecord) int64 {
 	if r.Window.Len() < requests.MinRemembered || r.Window.At(0).Incarnation != r.Live.Incarnation {
 		return 0
@@ -335,18 +344,19 @@ func remembersRequestsSince(r *judge.InstanceRecord) int64 {
 	return h.At(oldest.Seq).TimelineStep(0, 0).NotAfter
 }
 
-// unnamedRequestHash returns the hash by which a missing step with an unknown action is recognised (MissingStep.Request), from its request
-// id.
+// unnamedRequestHash returns the hash of a request id by which a missing step is recognised when it arrives after all, if its action is
+// unknown. It is stored in MissingStep.Request.
 func unnamedRequestHash(id string) uint64 { return requests.HashOf(requests.Step, "", id) }
 
-// hasMissingRequest reports whether one of the entries records the request with an id as missing, for any reason.
+// hasMissingRequest reports whether the step with a request id is among an instance's missing steps, for any reason.
 func hasMissingRequest(missingSteps missingstep.Steps, id string) bool {
 	return slices.ContainsFunc(missingSteps, func(m *statev1.MissingStep) bool {
 		return m.Request == unnamedRequestHash(id) || len(m.Actions) == 1 && m.Request == requests.HashOf(requests.Step, m.Actions[0], id)
 	})
 }
 
-// awaitsCause reports whether one of the entries records the request with an id as a cause that has not arrived.
+// awaitsCause reports whether the step with a request id is among an instance's missing steps because a held step has named it as its
+// cause, and has waited for it in vain.
 func awaitsCause(missingSteps missingstep.Steps, id string) bool {
 	return slices.ContainsFunc(missingSteps, func(m *statev1.MissingStep) bool {
 		return m.Reason == missingstep.Cause && m.Request == unnamedRequestHash(id)
@@ -355,7 +365,8 @@ func awaitsCause(missingSteps missingstep.Steps, id string) bool {
 
 // A restore from a backup, or the recovery of a shard, may lose the newest steps of any instance, and the beginnings of others.
 
-// unknownAfterRestore is how long after a restore a step of an unknown instance is put down to a lost beginning.
+// unknownAfterRestore is how long after a restore or a recovery the shard assumes, when a step names an unknown instance, that it may
+// itself have lost the beginning of that instance.
 const unknownAfterRestore = int64(7 * 24 * time.Hour)
 
 // mayHaveLostBeginning reports whether a held step may have waited in vain for its instance because Spex has lost the beginning: in a
@@ -377,9 +388,9 @@ func (m missingStepRecorder) mayHaveLostBeginning(rec *judge.InstanceRecord, st 
 	})
 }
 
-// recordRestored gives an unfinished instance an entry for any steps that a restore or a recovery may have lost, and reports whether it
-// did. The caller stores the record. An instance that only sources report on gets none: a source reads again what was lost, or reports a
-// gap.
+// recordRestored gives an instance a missing step that stands for any steps that a restore or a recovery may have lost, and reports whether
+// it did. The caller stores the record. A finished instance gets none, unless further steps could matter to its rules. Nor does an instance
+// that only sources report on: a source reads again what was lost, or reports a gap.
 func (m missingStepRecorder) recordRestored(rec *judge.InstanceRecord) (recorded bool) {
 	in := rec.Live
 	if in == nil || !m.active() {
@@ -410,15 +421,15 @@ func (m missingStepRecorder) recordRestored(rec *judge.InstanceRecord) (recorded
 	return true
 }
 
-// A skipped record is one that spex ingest could not map. In place of its step, ingest sends a command that records the step as missing,
-// and so shares the batches, the order and the confirmations of steps. That command moves no position, so a mended mapping can still bring
-// the step.
+// A skipped record is a record of a source that spex ingest could not map. In place of its step, ingest sends a command that records the
+// step as missing, and that is batched, ordered and confirmed like a step. The command does not advance the identifier's position in the
+// source, so a mended mapping can still bring the step.
 
 // isSkipped reports whether a command only stands for the step of a record that spex ingest could not map.
 func isSkipped(c *statev1.Step) bool { return c.GetObservation().GetReading().GetSkipped() }
 
-// applySkipped applies the command for a record that spex ingest could not map. It records the step as missing, unless the record was read
-// before or would have changed nothing. rec may be nil.
+// applySkipped applies the command that stands for a source's record which spex ingest could not map. It records the step as missing,
+// unless that record was read before or would have changed nothing. rec, the identifier's record in the shard, may be nil.
 func (m missingStepRecorder) applySkipped(key Key, rec *judge.InstanceRecord, c *statev1.Step) Result {
 	if m.entry.Level < feature.AllHoles {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.AllHoles)
@@ -433,16 +444,17 @@ func (m missingStepRecorder) applySkipped(key Key, rec *judge.InstanceRecord, c 
 	}
 	m.dropSkippedBeforeInit(rec, c)
 	if rec == nil || findSkipped(*rec.MissingSteps(), c) < 0 {
-		// A record may have more steps than positions. The entry at its last position stands for any number of steps.
+		// The steps of one source record are numbered in a few bits of the position. The highest number stands for any number of steps.
 		several := c.GetObservation().GetPosition().GetMinor()&judge.EntryBits == judge.EntryBits
 		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Skipped, arrived: m.entry.Now, several: several})
-		m.entry.Now++ // the log entry dates the steps without event times, and the next step must come after the missing one
+		m.entry.Now++ // steps without event times are dated by this clock, and the next one must come after the missing step
 	}
 	return Result{Value: answer}
 }
 
-// reingestReplaces reports whether a re-ingest that begins an identifier with the skipped record c may replace its instance, so that all
-// its records are judged anew. If not, a later record decides: a skipped one tells too little to decide that the instance stays.
+// reingestReplaces reports whether a re-ingest may replace the instance in rec, so that all its source records are judged anew. c stands
+// for the first of them, which spex ingest could not map. If the answer is no, a later source record decides: an unmapped one tells too
+// little to decide that the instance stays.
 func (m missingStepRecorder) reingestReplaces(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
 	if o.GetReading().GetAgain() == 0 || rec == nil || rec.Positions == nil {
@@ -451,7 +463,8 @@ func (m missingStepRecorder) reingestReplaces(rec *judge.InstanceRecord, c *stat
 	return hasOnlyStepsOf(rec, o) && beginsWithinReingest(rec, c) && !m.shard.highWaterMarks.mayBeErased(rec.Key, c)
 }
 
-// isUnread reports whether a skipped record is new to its identifier, which has read neither its position nor a copy of its event.
+// isUnread reports whether a source record that spex ingest could not map, for which c stands, is new to its identifier: the identifier has
+// seen neither its position nor a copy of its event.
 func (m missingStepRecorder) isUnread(key Key, rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
 	last, read := m.shard.lookUpPosition(key, rec, o, dedupePosition(o))
@@ -465,7 +478,8 @@ func (m missingStepRecorder) isUnread(key Key, rec *judge.InstanceRecord, c *sta
 	return !repeated
 }
 
-// wouldBeStep reports whether a skipped record could have changed its instance, had it been mapped. rec may be nil.
+// wouldBeStep reports whether a source record that spex ingest could not map, for which c stands, could have changed its instance if it had
+// been mapped. rec may be nil.
 func (m missingStepRecorder) wouldBeStep(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.Instance()
 	if in == nil {
@@ -474,13 +488,14 @@ func (m missingStepRecorder) wouldBeStep(rec *judge.InstanceRecord, c *statev1.S
 	repeatsState := c.GetAction() == "" && c.GetToState() == in.State && len(in.Missing) == 0
 	late := c.GetEventTime() != 0 && c.GetEventTime() < latestEventTime(rec, o.GetPosition().GetSource())
 	if repeatsState && !late {
-		return m.judge.Spec(in.Spec).RuleSet.Follows() // such rules read the values of any record
+		return m.judge.Spec(in.Spec).RuleSet.Follows() // rules with previous values read even a record that is no step
 	}
 	return in.Novelty(c) != rows.Repeated
 }
 
-// skippedHash returns the hash by which the step of a skipped record is recognised if it is read again. It goes by the record's row key,
-// the id of its event, or its position, and not by its action or time, which a mended mapping may change.
+// skippedHash returns the hash by which a source record that spex ingest could not map is recognised if it is read again, so that its
+// missing step can end. It goes by the key of the database row, the id of the event, or the position, and not by action or time, which a
+// mended mapping may change.
 func skippedHash(c *statev1.Step) uint64 {
 	o, name := c.GetObservation(), c.GetRequestId()
 	_, madeUp := requests.TimeOf(name)
@@ -493,7 +508,8 @@ func skippedHash(c *statev1.Step) uint64 {
 	return unnamedRequestHash(name)
 }
 
-// findSkipped returns the index of the entry that the record of a step has left when it was skipped earlier, or -1.
+// findSkipped looks among an instance's missing steps for the one that was recorded for the source record of the step c, when spex ingest
+// could not map it earlier. It returns its index, or -1.
 func findSkipped(all missingstep.Steps, c *statev1.Step) int {
 	o := c.GetObservation()
 	if o == nil || !all.Has(missingstep.Skipped) {
@@ -507,21 +523,21 @@ func findSkipped(all missingstep.Steps, c *statev1.Step) int {
 		if m.Request == hash {
 			return true
 		}
-		// A mended mapping may give the step another number within its record. Missing steps with lower numbers are other steps of that
-		// record.
+		// One source record may yield several numbered steps, and a mended mapping may give this step another number. Missing steps with
+		// lower numbers are other steps of that record.
 		return o.GetOnce() == nil && sameSourceRecord(m.Position, at) && m.Position.Minor >= at.Minor
 	})
 }
 
-// sameSourceRecord reports whether two positions belong to one record of a source, whichever entries of the mapping they are for. It
-// reports false if either is nil.
+// sameSourceRecord reports whether two positions belong to one record of a source, even if they are for different steps that the mapping
+// makes of it. It reports false if either is nil.
 func sameSourceRecord(a, b *typesv1.Position) bool {
 	sameMajor := a != nil && b != nil && a.Major == b.Major
 	return sameMajor && a.Minor|judge.EntryBits == b.Minor|judge.EntryBits && a.Source == b.Source
 }
 
-// liesBefore reports whether the skipped record of a missing step comes before the position at, in the same source. If neither has a
-// position, the order of arrival decides, and it reports true.
+// liesBefore reports whether m, the missing step of a source record that spex ingest could not map, comes before the given position in the
+// same source. If neither has a position, the order of arrival decides, and it reports true.
 func liesBefore(m *statev1.MissingStep, at *typesv1.Position) bool {
 	if m.Position.GetSource() != at.GetSource() {
 		return false
@@ -529,14 +545,15 @@ func liesBefore(m *statev1.MissingStep, at *typesv1.Position) bool {
 	return at == nil || !positionOf(m.Position, "", 0).Covers(positionOf(at, "", 0))
 }
 
-// completeSkippedEntry adds the hash and the position of a skipped record to the new entry m for its missing step. It does nothing if c is
-// no skipped record. A record without a time has happened after the record before it, and updateSkippedEntries will tell until when.
+// completeSkippedEntry completes the new missing step m, if c stands for a source record that spex ingest could not map. It adds the hash
+// and the position by which that record is recognised later. If the record has no time, it is taken to have happened after the source's
+// previous record. The next one will tell until when (updateSkippedEntries).
 func completeSkippedEntry(r *judge.InstanceRecord, m *statev1.MissingStep, c *statev1.Step) {
 	if !isSkipped(c) {
 		return
 	}
 	o := c.GetObservation()
-	m.Request, m.Event = skippedHash(c), 0 // two records with one action and time are two steps
+	m.Request, m.Event = skippedHash(c), 0 // no match by event: two source records with one action and time are two steps
 	m.Position, m.Again = proto.CloneOf(o.GetPosition()), o.GetReading().GetAgain()
 	if m.Position != nil {
 		m.Position.Source = strings.Clone(m.Position.Source)
@@ -552,8 +569,8 @@ func completeSkippedEntry(r *judge.InstanceRecord, m *statev1.MissingStep, c *st
 	}
 }
 
-// dropSkippedBeforeInit removes the missing steps of an identifier without an instance whose skipped records are being read again, as c
-// shows. A record that is still skipped gets a new entry. rec may be nil.
+// dropSkippedBeforeInit removes missing steps from an identifier without an instance: those of source records that spex ingest could not
+// map, and is now reading again, as the step c shows. A record that still cannot be mapped is then recorded anew. rec may be nil.
 func (m missingStepRecorder) dropSkippedBeforeInit(rec *judge.InstanceRecord, c *statev1.Step) {
 	if rec == nil || !rec.MissingBeforeInit.Has(missingstep.Skipped) {
 		return
@@ -571,9 +588,9 @@ func (m missingStepRecorder) dropSkippedBeforeInit(rec *judge.InstanceRecord, c 
 	m.shard.storeRecord(rec)
 }
 
-// updateSkippedEntries updates the missing steps of skipped records before a new observation is applied. It removes those from before the
-// beginning that are being read again. Those without a time have happened before the next record of their source, so the observation's time
-// bounds them. rec may be nil.
+// updateSkippedEntries is called before the new observation c is applied, and updates the missing steps of source records that spex ingest
+// could not map. If the instance has yet to begin, it removes those that are being read again. Those without a time have happened before
+// the next record of their source, so it bounds them by the time of c. rec may be nil.
 func (m missingStepRecorder) updateSkippedEntries(rec *judge.InstanceRecord, c *statev1.Step) {
 	if rec == nil || !rec.MissingSteps().Has(missingstep.Skipped) {
 		return

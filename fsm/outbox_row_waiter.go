@@ -15,14 +15,14 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// outboxRowWaiter decides whether a row of an outbox must wait for the other sources of its specification, and where: in its table, from which
-// the relay sends it again, or in the shard as a held step. It has no state of its own.
+// outboxRowWaiter decides whether a row of an outbox must wait for the other sources of its specification, and where: in its table, from
+// which the relay sends it again, or in the shard as a held step. It has no state of its own.
 //
 // A row that lacks its instance or a cause stays in its table while another source is behind, which costs the shard no memory. So does the
-// row of a busy instance that runs far ahead of another outbox, since a late step can pass only so many others.
+// row of a busy instance that runs far ahead of another outbox, since a late step can go before only a limited number of stored steps.
 //
-// Rows that would adopt their instance cannot all wait there: the earliest one must go first, and only the shard sees the rows of all
-// outboxes. So the shard holds them, as contenders for the adoption, until the sources have passed the earliest. Those that it has no
+// Rows that would adopt their instance cannot all wait in their tables: the earliest one must go first, and only the shard sees the rows of
+// all outboxes. So the shard holds them, as contenders for the adoption, until all sources are read past the earliest. Those that it has no
 // capacity for wait in their tables too.
 //
 // For example, "ship, at 10:03" of an unknown order arrives from the warehouse's outbox while that of billing is behind, and is held. Then
@@ -36,8 +36,9 @@ func (s *Shard) outboxRowWaiter() outboxRowWaiter {
 	return outboxRowWaiter{shard: s, entry: &s.machine.EntryInfo}
 }
 
-// holdOrRefuse holds or refuses a new request if it is a row that has to wait, and then returns its response and true. A row that need not
-// wait may have the instance adopted by an earlier held row first, so the caller must load the record again. rec may be nil.
+// holdOrRefuse checks whether a new request is an outbox row that must wait for other sources. If so, it holds the row, or refuses it so
+// that the relay sends it again, and returns the response and true. Otherwise it may first let an earlier held row adopt the instance, so
+// the caller must load the instance's record again. rec may be nil.
 func (g outboxRowWaiter) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *statev1.Step) (res Result, waits bool) {
 	others, o := otherSourcesOf(c), c.GetObservation()
 	if others == typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED || g.entry.Level < feature.OutboxesWait {
@@ -55,7 +56,7 @@ func (g outboxRowWaiter) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *sta
 	joins := unknown && unconditional && (adopts(c) || len(contenders) > 0)
 	switch {
 	case joins && g.canHoldMore(key):
-		held := proto.CloneOf(c) // the decoder uses the memory of c again
+		held := proto.CloneOf(c) // the decoder of log entries reuses the memory of c
 		held.After, held.Observation.SourceBehind = []string{spec.Initialisation}, adopts(c)
 		return g.shard.holdStep(rec, key, held), true
 	case others == typesv1.OtherSources_OTHER_SOURCES_BEHIND:
@@ -67,10 +68,12 @@ func (g outboxRowWaiter) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *sta
 }
 
 // maxStepsAhead is how many steps an instance with several outboxes may take beyond the time that the slowest of them has delivered.
+// Further rows wait, so that the late steps of the slow outbox can still be inserted where they belong.
 const maxStepsAhead = 32
 
-// outrunsOtherOutbox reports whether an instance that also has steps of another outbox has taken maxStepsAhead steps beyond the time until
-// which the other sources are stored. r is the source info of the new row, which gives that time. in may be nil.
+// outrunsOtherOutbox reports whether a new outbox row must wait because its instance is too far ahead: the instance also has steps of
+// another outbox, and its last maxStepsAhead steps happened after the time up to which the other sources are stored. r is the source info
+// of the row, which gives that time. The instance may be nil.
 func outrunsOtherOutbox(in *judge.Instance, r *typesv1.Reading) bool {
 	if in == nil || r.GetOthersStored() == 0 || in.History.Len() < maxStepsAhead {
 		return false
@@ -81,7 +84,8 @@ func outrunsOtherOutbox(in *judge.Instance, r *typesv1.Reading) bool {
 	return isAhead && slices.ContainsFunc(in.Rounds.All(), isOther)
 }
 
-// beginsSurely reports whether a request gives an unknown instance a beginning that is no guess.
+// beginsSurely reports whether an outbox row can start its unknown instance without a guess, so that it need not wait for earlier steps
+// from other sources. A row that may adopt can do so only if the instance must be new, or if its version is not installed.
 func (g outboxRowWaiter) beginsSurely(key Key, c *statev1.Step) bool {
 	if !adopts(c) {
 		return mayBegin(c.GetObservation())
@@ -90,21 +94,21 @@ func (g outboxRowWaiter) beginsSurely(key Key, c *statev1.Step) bool {
 	return version == nil || version.ImpliesBeginning(c)
 }
 
-// versionToBegin returns the version with which a request would begin its instance, or nil if that is not installed.
+// versionToBegin returns the version of the specification with which the row c would begin its instance, or nil if the shard lacks it.
 func (g outboxRowWaiter) versionToBegin(key Key, c *statev1.Step) *judge.SpecVersionState {
 	o := c.GetObservation()
 	version, _ := g.shard.versionForNewInstance(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
 	return version
 }
 
-// canHoldMore reports whether the shard can hold one more row for an identifier. A namespace may hold only a quarter as much as is still
-// free for such rows, so that each further namespace finds some capacity.
+// canHoldMore reports whether the shard can hold one more outbox row for an identifier. Such rows may use half of the memory for held
+// steps. A namespace may use only a quarter of what is still free of that half, so that each further namespace finds some capacity.
 func (g outboxRowWaiter) canHoldMore(key Key) bool {
 	left := MaxHeldBytes/2 - max(g.shard.heldBytes, g.shard.heldCount*minHeldStepBytes)
 	return g.shard.hasSpareHolds(key) && g.shard.heldByNamespace[key.Namespace] < left/4
 }
 
-// contenders returns the held rows of an identifier that wait to adopt its instance, the earliest first.
+// contenders returns the held outbox rows of an identifier that wait to adopt its instance, the earliest first. Only one of them will.
 func (g outboxRowWaiter) contenders(key Key) []heldStep {
 	return slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return !st.waitsToAdopt() })
 }
@@ -114,8 +118,8 @@ func (g outboxRowWaiter) heldByTime(key Key) []heldStep {
 	return slices.SortedStableFunc(slices.Values(g.shard.heldStepsOf(key).all()), func(a, b heldStep) int { return cmp.Compare(a.happened(), b.happened()) })
 }
 
-// adoptByFirst applies the held rows that wait to adopt an unknown instance, one by one, until one has adopted it. The other held steps
-// follow in the order of their times. It returns the steps that were stored.
+// adoptByFirst applies the held outbox rows that wait to adopt an unknown instance, the earliest first, until one has adopted it. The
+// identifier's other held steps follow in the order of their times. It returns the steps that were stored.
 func (g outboxRowWaiter) adoptByFirst(key Key) (took []StepRef) {
 	for list := g.contenders(key); len(list) > 0 && g.shard.loadRecord(key).Instance() == nil; list = g.contenders(key) {
 		first := g.firstContender(key, list)
@@ -126,9 +130,9 @@ func (g outboxRowWaiter) adoptByFirst(key Key) (took []StepRef) {
 	return took
 }
 
-// firstContender chooses the held row that is to adopt an instance, from a list that is sorted by time. That is the earliest row, unless
-// the first row of another outbox lies within the clock tolerance and leads to it in the specification. The choice matters, since no replay
-// corrects an adoption.
+// firstContender chooses the held outbox row that is to adopt an instance, from a list that is sorted by time. That is the earliest row,
+// unless the first row of another outbox is within the clock tolerance of it, and comes before it by the specification. The choice matters,
+// since no replay corrects an adoption.
 func (g outboxRowWaiter) firstContender(key Key, list []heldStep) heldStep {
 	first, version := list[0], g.versionToBegin(key, list[0].cmd)
 	if version == nil {
@@ -146,8 +150,8 @@ func (g outboxRowWaiter) firstContender(key Key, list []heldStep) heldStep {
 	return first
 }
 
-// adoptionDistance says how directly the adopting request a leads to the state in which b would adopt the instance: 0 by its own action, 1
-// by further steps, and 2 if it is not known to lead there.
+// adoptionDistance helps to order two requests, a and b, that could each adopt the same instance. It says how directly the first leads to
+// the state in which the second would adopt it: 0 by its own action, 1 by further steps, and 2 if it is not known to lead there.
 func adoptionDistance(version *judge.SpecVersionState, a, b *statev1.Step) int {
 	before, _ := version.FirstStepFor(a, "")
 	after, _ := version.FirstStepFor(b, "")
@@ -161,7 +165,8 @@ func adoptionDistance(version *judge.SpecVersionState, a, b *statev1.Step) int {
 	return 2
 }
 
-// anyAdoptionDue reports whether held rows are about to adopt some instance, since the watermarks in h have passed the earliest of them.
+// anyAdoptionDue reports whether the held outbox rows of some identifier are about to adopt its instance, since the watermarks in h have
+// passed the earliest of them.
 func (g outboxRowWaiter) anyAdoptionDue(h Horizon) (due bool) {
 	g.shard.held.Scan(func(held *heldSteps) bool {
 		due = slices.ContainsFunc(held.steps, heldStep.waitsToAdopt) && !g.shard.sourcesAreBehind(held.key, h) && held.firstEnd().at <= g.entry.Now+int64(minSourceHold)
@@ -170,12 +175,14 @@ func (g outboxRowWaiter) anyAdoptionDue(h Horizon) (due bool) {
 	return due
 }
 
-// otherSourcesOf returns what the relay says of the other sources of a row's specification: whether they are behind the row, or past it.
+// otherSourcesOf returns what the relay of an outbox row says of the specification's other sources: whether they are read past the row's
+// time, or are behind.
 func otherSourcesOf(c *statev1.Step) typesv1.OtherSources {
 	return c.GetObservation().GetReading().GetOtherSources()
 }
 
-// rowWaits reports whether a refusal only tells a relay to send a row again later.
+// rowWaits reports whether a refusal of the step c, for the given reason, only tells a relay to send its outbox row again later, because
+// another source is behind.
 func rowWaits(c *statev1.Step, why typesv1.Reason) bool {
 	return why == typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND && otherSourcesOf(c) == typesv1.OtherSources_OTHER_SOURCES_BEHIND
 }

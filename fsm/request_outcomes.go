@@ -17,38 +17,40 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// requestOutcomeCounter counts what became of each step and each beginning that a shard receives: judged, ignored on purpose, or not checked for
-// some reason. The counts lie in the ledger, which has the shard's counters by specification and reporter. It keeps nothing between log
-// entries.
+// requestOutcomeCounter counts what became of each step and each beginning that a shard receives: judged, ignored on purpose, or not
+// checked for some reason. The counts lie in the ledger, which has the shard's counters by specification and reporter. The counter itself
+// keeps nothing between log entries.
 //
-// Each request gets one outcome, so that no step is lost silently. The counter goes by the result of the request, so new code that drops a
-// step counts as ledger.Unaccounted until outcomeOf knows it.
+// Each request gets one outcome, so that no step is lost silently. The counter goes by the result of the request. If new code drops a step
+// in a way that the counter does not know, the step counts as ledger.Unaccounted, which shows the bug.
 //
 // For example, pay counts as ledger.Judged, and its retry as ledger.Repeated. A ship that is held counts only when its hold ends. A refused
 // step counts as not checked, and that count is withdrawn if the step is sent again and judged.
 type requestOutcomeCounter struct {
 	shard *Shard
-	// current is about the request that is being applied.
+	// current has the caller of the request that is being applied, and why its step was not checked, if so.
 	current currentRequestInfo
-	// sums counts the judged and ignored requests of the log entry until flush, which spares each of them a change of the ledger.
+	// sums counts the judged and the ignored requests of the current log entry. They go into the ledger together (flush), which is cheaper
+	// than one by one.
 	sums []requestOutcomeCount
 }
 
-// currentRequestInfo has what the requestOutcomeCounter must know of the request that is being applied, and cannot see in its result.
+// currentRequestInfo has what the shard needs to count the outcome of the request that is being applied, and cannot see in its result.
 type currentRequestInfo struct {
 	// principal is the name of the authenticated caller.
 	principal string
-	// dropped is why the step was not checked, wholly or in part; ledger.Unaccounted if nothing has said so. It is ledger.Held for a
-	// step that gets its outcome when its hold ends.
+	// dropped is the outcome that says why the request's step was not checked, wholly or in part. It is ledger.Unaccounted, the zero value,
+	// if no code has given a reason. It is ledger.Held for a held step, which is counted only when its wait ends.
 	dropped ledger.Outcome
 }
 
-// active reports whether the shard counts outcomes. It does from feature.Accounts on, except in a dry run, where nobody reads them.
+// active reports whether the shard counts what became of each request. It does from feature.Accounts on, except in a dry run, where nobody
+// reads the counts.
 func (oc *requestOutcomeCounter) active() bool {
 	return oc.shard.machine.Level >= feature.Accounts && !oc.shard.judge.KeepsArrivalOrder
 }
 
-// countCommand counts a command that was just applied, if it is a step or a beginning.
+// countCommand counts the outcome of a command that was just applied with the result res, if it is a step or begins an instance.
 func (oc *requestOutcomeCounter) countCommand(cmd *statev1.Command, res Result) {
 	if !oc.active() || res.Err != nil && mustBeRetried(res.Err.Reason) {
 		return
@@ -65,7 +67,8 @@ func (oc *requestOutcomeCounter) countCommand(cmd *statev1.Command, res Result) 
 	}
 }
 
-// mustBeRetried reports whether an error tells its caller to send the same request again. The request counts then.
+// mustBeRetried reports whether an error with this reason tells its caller to send the same request again. Only the outcome of that retry
+// is counted.
 func mustBeRetried(why typesv1.Reason) bool {
 	switch why {
 	case typesv1.Reason_REASON_UNAVAILABLE, typesv1.Reason_REASON_WRONG_TARGET, typesv1.Reason_REASON_MEMORY, typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED:
@@ -74,8 +77,8 @@ func mustBeRetried(why typesv1.Reason) bool {
 	return false
 }
 
-// countBeginning counts the outcome of the command InitInstance. To begin an instance again that exists with the same specification counts
-// as ignored on purpose, and not as a refusal.
+// countBeginning counts the outcome of a command that begins an instance. If the instance exists already with the same specification, the
+// command counts as ignored on purpose, and not as refused.
 func (oc *requestOutcomeCounter) countBeginning(c *statev1.InitInstance, res Result) {
 	step := &statev1.Step{Key: c.GetKey(), Action: spec.Initialisation, EventTime: c.GetEventTime(), Specs: []string{c.GetSpec()}}
 	outcome := oc.outcomeOf(step, res)
@@ -86,12 +89,13 @@ func (oc *requestOutcomeCounter) countBeginning(c *statev1.InitInstance, res Res
 	oc.count(step, outcome)
 }
 
-// countStep counts the outcome of a step with the result res, except for those that spex ingest counts itself.
+// countStep counts the outcome of a step with the result res. It leaves out what spex ingest counts itself: its refused steps, and the
+// source records that it could not map.
 func (oc *requestOutcomeCounter) countStep(c *statev1.Step, res Result) {
 	if res.Err != nil && c.GetObservation().GetReading() != nil { // only spex ingest knows which of its refusals are final
 		return
 	}
-	if isSkipped(c) { // spex ingest counts the record
+	if isSkipped(c) { // spex ingest itself counts a source record that it could not map
 		return
 	}
 	oc.count(c, oc.outcomeOf(c, res))
@@ -133,8 +137,8 @@ func (oc *requestOutcomeCounter) outcomeOf(c *statev1.Step, res Result) ledger.O
 	return ledger.Unaccounted
 }
 
-// count adds a request with its outcome to the ledger, for each specification that it may be meant for. A step that may be sent again is
-// remembered by a hash: it counts as not checked only once, and no longer after it was judged.
+// count adds a request with its outcome to the ledger, for each specification that it may be meant for. A step that was not taken, but may
+// be sent again, is remembered by a hash. So it counts as not checked only once, and that count is withdrawn if it is judged later.
 func (oc *requestOutcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) {
 	if !oc.active() || outcome == ledger.Held {
 		return
@@ -174,7 +178,7 @@ func (oc *requestOutcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) 
 	}
 }
 
-// countRemoved gives an outcome to a held step that is removed before its hold ends.
+// countRemoved counts the outcome of a held step that is removed before its wait ends, as when its instance is erased.
 func (oc *requestOutcomeCounter) countRemoved(st heldStep, outcome ledger.Outcome) {
 	if oc.shard.machine.Level < feature.HeldCounted {
 		return
@@ -185,7 +189,7 @@ func (oc *requestOutcomeCounter) countRemoved(st heldStep, outcome ledger.Outcom
 	oc.current = removing
 }
 
-// mayComeAgain reports whether a step with an outcome can still be judged if its reporter sends it again.
+// mayComeAgain reports whether a step that was not checked, with the outcome o, can still be judged if its reporter sends it again.
 func mayComeAgain(o ledger.Outcome) bool {
 	return o.IsRefusal() || o == ledger.NeverBegun || o == ledger.BeginningLost
 }
@@ -197,9 +201,10 @@ func eventHash(c *statev1.Step) uint64 {
 	return requests.HashOf(requests.Step, c.GetKey().GetNamespace(), c.GetKey().GetId(), what, c.GetData(), strconv.FormatInt(c.GetEventTime(), 36))
 }
 
-// positionHash returns a hash by which a record that may be of an erased instance counts once, however often it is read. The hash has no
-// more of the identifier than an erasure leaves: its group. So ok is false for a local position, which other instances may have too, and
-// for any outcome but ledger.MaybeErased.
+// positionHash returns a hash of the position of a source record that was dropped because it may belong to an erased instance (the outcome
+// ledger.MaybeErased). By this hash the record counts once, however often it is read. Of the identifier, the hash has only what an erasure
+// leaves: the group into which it is hashed. So ok is false for a local position, which other instances may have too. It is also false for
+// any other outcome.
 func (oc *requestOutcomeCounter) positionHash(c *statev1.Step, outcome ledger.Outcome) (hash uint64, ok bool) {
 	o := c.GetObservation()
 	at := o.GetPosition()
@@ -211,7 +216,8 @@ func (oc *requestOutcomeCounter) positionHash(c *statev1.Step, outcome ledger.Ou
 	return requests.HashOf(requests.Step, key.Namespace, "", o.GetSpec(), "", position), true
 }
 
-// belongsTo reports whether a step is meant for the specification of its identifier. rec may be nil.
+// belongsTo reports whether the step c may be meant for the specification that its identifier has in rec: the step names that
+// specification, or names none and its sender may write it. rec may be nil.
 func belongsTo(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	return rec != nil && rec.Spec.Name != "" && scopeOf(c).Has(rec.Spec.Name)
 }
@@ -220,7 +226,8 @@ func belongsTo(rec *judge.InstanceRecord, c *statev1.Step) bool {
 // name. A drill has steps refused on purpose, which must not count for other specifications.
 const drillSpec = "spex-drill"
 
-// specsOf returns the specifications that a step counts for. The empty name stands for any. rec may be nil.
+// specsOf returns the names of the specifications under which the ledger counts the outcome of a step. The empty name stands for any. rec
+// may be nil.
 func (oc *requestOutcomeCounter) specsOf(rec *judge.InstanceRecord, c *statev1.Step) []string {
 	switch sc := scopeOf(c); {
 	case belongsTo(rec, c):
@@ -236,8 +243,8 @@ func (oc *requestOutcomeCounter) specsOf(rec *judge.InstanceRecord, c *statev1.S
 	}
 }
 
-// exampleOf returns the example that the ledger keeps with an unchecked outcome, which names the instance of the step. It returns nil for
-// any other outcome, and if the instance may have been erased. rec may be nil.
+// exampleOf returns a report that names the instance of a step that was not checked. The ledger keeps it as an example beside the count of
+// that outcome. It returns nil for any other outcome, and if the instance may have been erased. rec may be nil.
 func (oc *requestOutcomeCounter) exampleOf(rec *judge.InstanceRecord, c *statev1.Step, outcome ledger.Outcome) *statev1.ReportRecord {
 	mayBeErased := outcome == ledger.MaybeErased || mayComeAgain(outcome) && rec == nil && len(oc.shard.erasedInitRequests.batches) > 0
 	if !outcome.IsUnchecked() || mayBeErased {
@@ -256,17 +263,19 @@ type requestOutcomeCount struct {
 	count uint64
 }
 
-// requestOutcomeKey says what an requestOutcomeCount counts: the requests of one sender for one specification that have had one outcome.
+// requestOutcomeKey identifies one counter of requests: those of one sender, for one specification, that have had the same outcome.
 type requestOutcomeKey struct {
 	namespace, spec string
 	stepSender
 	outcome ledger.Outcome
 }
 
-// maxSums bounds the length of requestOutcomeCounter.sums, which is searched for each request.
+// maxSums bounds the counters of request outcomes that a log entry collects before it adds them to the ledger. Their list
+// (requestOutcomeCounter.sums) is searched for each request, and so must be short.
 const maxSums = 16
 
-// addToSum counts one request in the sums of the log entry. If they are full, it flushes them first.
+// addToSum counts one request in the temporary counters of the current log entry. If it needs a new counter and their list is full, it
+// first moves them all into the ledger.
 func (oc *requestOutcomeCounter) addToSum(key requestOutcomeKey) {
 	for i := range oc.sums {
 		if oc.sums[i].requestOutcomeKey == key {
@@ -280,7 +289,8 @@ func (oc *requestOutcomeCounter) addToSum(key requestOutcomeKey) {
 	oc.sums = append(oc.sums, requestOutcomeCount{key, 1})
 }
 
-// flush moves the sums into the ledger. The shard calls it at the end of each log entry.
+// flush moves the counts of request outcomes that the current log entry has collected into the ledger. The shard calls it at the end of
+// each log entry.
 func (oc *requestOutcomeCounter) flush() {
 	for _, sum := range oc.sums {
 		oc.shard.judge.Ledger.Count(ledger.OutcomeKey(sum.namespace, sum.spec, sum.reporter(), sum.outcome), sum.count, oc.shard.machine.Now, nil)
@@ -289,8 +299,8 @@ func (oc *requestOutcomeCounter) flush() {
 	oc.sums = oc.sums[:0]
 }
 
-// withdrawOutOfOrder takes the steps out of the ledger that an identifier has dropped as out of order, from the source of its position p. A
-// re-ingest is about to judge them anew.
+// withdrawOutOfOrder corrects the ledger before a re-ingest judges an identifier's records anew. It withdraws the count of the steps that
+// were dropped for arriving out of order. p, the identifier's position in their source, has their number.
 func (oc *requestOutcomeCounter) withdrawOutOfOrder(namespace string, p judge.SourcePosition) {
 	reporter := ""
 	if oc.active() {
@@ -299,11 +309,11 @@ func (oc *requestOutcomeCounter) withdrawOutOfOrder(namespace string, p judge.So
 	oc.shard.judge.Ledger.Withdraw(ledger.OutcomeKey(namespace, p.Spec, reporter, ledger.OutOfOrder), p.Read.GetOutOfOrder())
 }
 
-// countRecords applies the command CountRecords, which adds to the ledger the records and steps that have reached no shard, such as lines
-// that spex ingest could not map. It also withdraws such counts for the inputs that a re-ingest reads again.
+// countRecords applies the command CountRecords, which adds to the ledger the source records and steps that have reached no shard, such as
+// lines that spex ingest could not map. It also withdraws such counts for the inputs that a re-ingest reads again.
 func (oc *requestOutcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
 	s := oc.shard
-	if s.machine.Level < feature.Accounts { // the node that sent the counts knows of the level, and the leader soon will
+	if s.machine.Level < feature.Accounts { // the sending node has reached this feature level, and the shard's leader soon will
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.Accounts)
 	}
 	for _, c := range cmd.GetCounts() {
@@ -327,8 +337,8 @@ func (oc *requestOutcomeCounter) countRecords(cmd *statev1.CountRecords) Result 
 	return Result{}
 }
 
-// heldEntries returns ledger entries that count the held steps of a namespace, which have no outcome yet. It reads no record, so they count
-// for the specification that they name, or else for any.
+// heldEntries counts the held steps of a namespace, which have no outcome yet, and returns the counts in the form of ledger entries. It
+// reads no instance, so a step counts for the specification that it names, or else for any.
 func (oc *requestOutcomeCounter) heldEntries(namespace string) []*ledger.Entry {
 	counts := map[requestOutcomeKey]uint64{}
 	oc.shard.held.Ascend(&heldSteps{key: Key{Namespace: namespace}}, func(h *heldSteps) bool {
@@ -354,7 +364,7 @@ func (oc *requestOutcomeCounter) heldEntries(namespace string) []*ledger.Entry {
 // stepSender says who has sent a step: a source, by the name of its mapping, or else the authenticated caller. At most one field is set.
 type stepSender struct{ source, principal string }
 
-// senderOf returns the source of a step if it has a position, and otherwise the principal that has sent it.
+// senderOf returns who has sent a step: its source if it has a position in one, and otherwise principal, the authenticated caller.
 func senderOf(c *statev1.Step, principal string) stepSender {
 	if source := c.GetObservation().GetPosition().GetSource(); source != "" {
 		source, _, _ = strings.Cut(source, "/")

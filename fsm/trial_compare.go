@@ -19,23 +19,26 @@ type Tried struct {
 	ID string
 	// Steps is the length of the history. Undecided counts the steps of which the dry run cannot tell whether their verdicts would change.
 	Steps, Undecided int
-	// Cut is set if the history has dropped its first steps, and Stranded if the tried specification lacks the state of the instance.
+	// Cut is set if the history has dropped its first steps, so that the dry run began in the middle. Stranded is set if the tried
+	// specification lacks the state of the instance.
 	Cut, Stranded bool
-	// Expired is set if the instance would be pruned at once after a migration. ExpiryKnown is unset if the Trial cannot tell.
+	// Expired is set if the instance would be pruned at once after a migration to the tried specification. ExpiryKnown is false if the dry
+	// run cannot tell.
 	Expired, ExpiryKnown bool
-	// Differences has the verdicts that would change. Those of the same kind are in the order of their steps.
+	// Differences has the verdicts that would change under the tried specification. Those of the same kind are in the order of their steps.
 	Differences []Difference
 }
 
 // Difference is one way in which a dry run judges a stored step differently, such as a rule that the step would break.
 type Difference struct {
-	// Kind is what the step would be: "forbidden", "allowed", "refused", "unchecked", "overdue" or "not_overdue".
+	// Kind is what the step would be under the tried specification: "forbidden", "allowed", "refused", "unchecked", "overdue" or
+	// "not_overdue".
 	Kind string
 	Seq  uint64
 	// One of Transition, Rule and State names what is judged differently. State stands for the timeout in that state.
 	Transition  model.Transition
 	Rule, State string
-	// Why explains what the tried specification finds or, for "allowed" and "not_overdue", what it does not find any more.
+	// Why explains the fault that the dry run finds or, for the kinds "allowed" and "not_overdue", the stored fault that it does not find.
 	Why string
 }
 
@@ -43,20 +46,22 @@ type Difference struct {
 const (
 	wouldForbid   = "forbidden"
 	wouldAllow    = "allowed"
-	wouldRefuse   = "refused" // the step names no state, and would have to
+	wouldRefuse   = "refused" // the step names no target state, but the tried specification needs one
 	wouldNotCheck = "unchecked"
 	wouldBeLate   = "overdue"
 	wouldBeInTime = "not_overdue"
 )
 
-// compare adds to res the differences between the verdicts of a stored instance, old, and those of the same steps in the dry run, tried.
+// compare adds to res how a dry run changes the verdicts of an instance's steps. old is the stored instance, and tried the same instance in
+// the dry run.
 func (t *Trial) compare(res *Tried, old, tried *InstanceView) {
 	otherActions := t.version.RuleSet.Len() > 0 && infersOtherActions(old, tried)
 	otherStates := t.version.RuleSet.Len() > 0 && reachesOtherStates(old, tried)
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
 		c := dryRunComparison{was: trialVerdictAt(old, seq), now: trialVerdictAt(tried, seq), infersOtherActions: otherActions, reachesOtherStates: otherStates}
 		c.Change = t.changes.between(c.was.version, t.version)
-		// A learned model relies on the run, which proves little without its beginning, and nothing after its first violation.
+		// With a learned model, only the instance's path through the specification shows that a step is forbidden. That path proves little
+		// if the history lacks its beginning, and nothing after its first violation.
 		c.compareConformance(!t.shard.judge.LooksUp(t.version) && (res.Cut || tried.run.ViolationFoundBy(seq-1) != nil))
 		c.compareDeadlines(tried.rules)
 		if res.Differences = append(res.Differences, c.found...); c.undecided {
@@ -65,8 +70,8 @@ func (t *Trial) compare(res *Tried, old, tried *InstanceView) {
 	}
 }
 
-// infersOtherActions reports whether a step that names only its state could stand for other actions in the dry run than in the stored
-// instance old.
+// infersOtherActions reports whether a step that names only its state, so that its action is inferred, could stand for other actions in a
+// dry run than it did when it was stored. old is the stored instance, and tried the same instance in the dry run.
 func infersOtherActions(old, tried *InstanceView) bool {
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
 		if st := old.history.At(seq); st.Kind == judge.StepInferred {
@@ -79,7 +84,8 @@ func infersOtherActions(old, tried *InstanceView) bool {
 	return false
 }
 
-// reachesOtherStates reports whether any step leads to another state in the dry run than in the stored instance old.
+// reachesOtherStates reports whether any step leads to another state in a dry run than it did when it was stored. old is the stored
+// instance, and tried the same instance in the dry run.
 func reachesOtherStates(old, tried *InstanceView) bool {
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
 		if tried.history.Has(seq) && tried.history.At(seq).T.To != old.history.At(seq).T.To {
@@ -97,21 +103,23 @@ type dryRunComparison struct {
 	// was is the stored verdict, and now the verdict in the dry run.
 	was, now dryRunVerdict
 	found    []Difference
-	// undecided is set if the dry run cannot tell whether the verdict would change.
+	// undecided is set if the dry run cannot tell whether the step's verdict would change under the tried specification.
 	undecided bool
-	// infersOtherActions is set if a step of the instance that names only its state would get other actions.
+	// infersOtherActions is set if some step of the instance names only its state, and the dry run may infer another action for it than was
+	// inferred when it was stored.
 	infersOtherActions bool
-	// reachesOtherStates is set if a step of the instance would lead to another state.
+	// reachesOtherStates is set if some step of the instance leads to another state in the dry run than in the stored history.
 	reachesOtherStates bool
 }
 
-// SameRule reports whether a rule is unchanged, and would see the same actions and states.
+// SameRule reports whether the stored result of a rule also holds in the dry run: the rule is the same in both versions of the
+// specification, and sees the same actions and states.
 func (c *dryRunComparison) SameRule(name string) bool {
 	return !c.infersOtherActions && c.Change.SameRule(name) && !(c.reachesOtherStates && c.now.version.RuleSet.ReadsState(name))
 }
 
-// compareConformance finds whether the step would become forbidden, allowed or unchecked, by its transition or by a rule. lenient is set if
-// the dry run may miss a forbidden transition. A step that it no longer forbids is then undecided.
+// compareConformance records whether a stored step becomes forbidden, allowed or unchecked in the dry run, by its transition or by a rule.
+// lenient is set if the dry run may miss a forbidden transition. If it then allows a step that was forbidden, the step counts as undecided.
 func (c *dryRunComparison) compareConformance(lenient bool) {
 	was, now := &c.was, &c.now
 	c.found = now.findingDifferences(rules.Unchecked, wouldNotCheck, func(rule string) bool { return c.SameRule(rule) || was.hasFinding(rules.Unchecked, rule) })
@@ -127,17 +135,17 @@ func (c *dryRunComparison) compareConformance(lenient bool) {
 	case now.transitionConformance == conformance.Unclear, lenient && was.transitionConformance == conformance.Forbidden:
 		c.undecided = true
 	default:
-		moved := *was // a step without a state may lead elsewhere now
+		moved := *was // use the dry run's states: a step that names none may lead elsewhere there
 		moved.From, moved.State = now.From, now.State
 		c.found = append(c.found, moved.forbiddenDifferences(wouldAllow, c.SameRule)...)
 	}
 }
 
-// compareDeadlines finds whether the deadlines that the step opened, and the timeout after it, would become overdue or cease to be. end is
-// the rule state of the instance at the end of the dry run.
+// compareDeadlines records whether the deadlines that a stored step has opened, and the timeout after it, become overdue in the dry run, or
+// cease to be. The parameter end is the rule state of the instance at the end of the dry run.
 func (c *dryRunComparison) compareDeadlines(end *statev1.RuleState) {
 	was, now := &c.was, &c.now
-	// The end of a replayed log is not stored, so a deadline that is still open may have passed by then.
+	// An instance from an event log does not store when that log ended. So a deadline that the dry run leaves open may have passed by then.
 	open := func(rule string) bool {
 		return end.EventClock && slices.ContainsFunc(end.Deadlines, func(d *statev1.RuleDeadline) bool {
 			return d.Seq == now.Seq && !d.Overdue && int(d.Rule) == now.version.RuleSet.Index(rule) && (rule == "" || d.Rule != rules.StateTimeout)
@@ -174,7 +182,7 @@ type dryRunVerdict struct {
 	transitionConformance string
 }
 
-// trialVerdictAt returns the verdict of the step seq in the view of an instance, with the version that has judged it.
+// trialVerdictAt returns the verdict of the step seq in the view of an instance, with the version of the specification that has judged it.
 func trialVerdictAt(v *InstanceView, seq uint64) dryRunVerdict {
 	version, run := v.versionSpans.At(seq, v.version, v.run)
 	verdict := dryRunVerdict{id: v.Key.ID, version: version}
@@ -183,13 +191,13 @@ func trialVerdictAt(v *InstanceView, seq uint64) dryRunVerdict {
 	return verdict
 }
 
-// hasFinding reports whether the step has a finding of a kind by a rule that is not withdrawn.
+// hasFinding reports whether the named rule has a finding of the given kind at the step. Withdrawn findings do not count.
 func (v *dryRunVerdict) hasFinding(kind typesv1.ReportKind, rule string) bool {
 	return slices.ContainsFunc(v.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == kind && f.Rule == rule && !f.Withdrawn })
 }
 
-// findingDifferences returns a Difference of the kind as for each of the step's findings of a kind. It leaves out withdrawn findings, those
-// about a backfill, and those of the rules for which skip returns true.
+// findingDifferences turns the step's findings of the given kind into differences that a dry run reports. The parameter as is their Kind,
+// such as "overdue". It leaves out withdrawn findings, those about a backfill, and those of the rules for which skip returns true.
 func (v *dryRunVerdict) findingDifferences(kind typesv1.ReportKind, as string, skip func(rule string) bool) (list []Difference) {
 	for _, f := range v.Findings.List() {
 		if f.Kind == kind && !f.Withdrawn && !f.ExistingRows && !skip(f.Rule) {
@@ -199,8 +207,8 @@ func (v *dryRunVerdict) findingDifferences(kind typesv1.ReportKind, as string, s
 	return list
 }
 
-// forbiddenDifferences returns a Difference of the kind as for each reason why the step is forbidden: its transition, and each broken rule
-// for which skip returns false.
+// forbiddenDifferences returns a difference for a dry run to report for each reason why the step is forbidden: its transition, and each
+// broken rule for which skip returns false. The parameter as is their Kind: "forbidden" for a new verdict, "allowed" for a stored one.
 func (v *dryRunVerdict) forbiddenDifferences(as string, skip func(rule string) bool) []Difference {
 	list := v.findingDifferences(rules.Broken, as, skip)
 	if v.transitionConformance != conformance.Forbidden {
@@ -217,7 +225,8 @@ func (v *dryRunVerdict) whyForbidden() string {
 	return v.Judgement.GetExplanation()
 }
 
-// timeoutDifference returns a Difference of the kind as for the timeout after the step.
+// timeoutDifference returns the difference that a dry run reports if the timeout after the step appears or disappears. The parameter as is
+// its Kind, "overdue" or "not_overdue".
 func (v *dryRunVerdict) timeoutDifference(as string) Difference {
 	d := Difference{Kind: as, Seq: v.Seq, State: v.State, Why: fmt.Sprintf("%q took no step in time after step %d.", v.id, v.Seq)}
 	if limit := v.version.TimeSettings.Timeout; as == wouldBeLate {
