@@ -17,16 +17,18 @@ import (
 // checkpointState tracks how far a shard's state is durable in its store, and whether the store has failed. None of it is replicated.
 //
 // A checkpoint is one atomic write of all changed records and of the checkpoint's head, which is a snapshot of the shard without its
-// records. So the store always has the state of exactly one applied index, and never a part of an entry. If a shard has applied entry 120
-// and checkpointed is 100, a crash loses only memory: OpenShard returns the shard at 100, and Raft applies 101 to 120 again.
+// records. So the store always has the state of exactly one applied index, and never a part of a log entry. If a shard has applied entry
+// 120 and its last checkpoint is at 100, a crash loses only memory: OpenShard returns the shard at 100, and Raft applies 101 to 120 again.
 type checkpointState struct {
 	// writing is held by whoever writes to the store outside of Apply. It is taken before the shard's lock, machine.Mu.
 	writing sync.Mutex
-	// inMemory is set for a shard whose store is in memory. It flushes its changed records by itself, and has no checkpoints.
+	// inMemory is set for a shard whose store is in memory. It writes its changed records to that store by itself, and has no checkpoints.
 	inMemory bool
-	// applying is set while a log entry is applied. It stays set if the entry has ended in a panic, and left half of its changes.
+	// applying is set while a log entry is applied. It stays set if a panic has interrupted the entry, so that no checkpoint gets half of
+	// its changes.
 	applying bool
-	// headIsStale is set if the state has changed since the last checkpoint without a log entry, as when Divide completes a split.
+	// headIsStale is set if the state has changed since the last checkpoint without a log entry, as when a split is completed. A checkpoint
+	// is then needed although the applied index is the same.
 	headIsStale bool
 	// headBytes is the size of the last checkpoint's head, the encoded state without records. It sizes the buffer for the next one.
 	headBytes int
@@ -34,12 +36,12 @@ type checkpointState struct {
 	// written before any other.
 	unfinished *pendingCheckpoint
 
-	// checkpointed is the applied index of the last checkpoint, and unwritten the memory of the records changed since, in bytes.
+	// checkpointed is the applied index of the last checkpoint. unwritten is the memory, in bytes, of the records that have changed since.
 	checkpointed atomic.Uint64
 	unwritten    atomic.Int64
 
 	failing sync.Once
-	// failure is the first error that has stopped the shard. It is set once, through failing, before failed is closed.
+	// failure is the first error that has stopped the shard. The sync.Once failing sets it, and then closes the channel failed.
 	failure error
 	failed  chan struct{}
 }
@@ -73,8 +75,8 @@ func OpenShard(store kv.Store, cacheBytes int64) (*Shard, error) {
 	return s, nil
 }
 
-// recount computes the numbers of records, of live instances and of the uses of each version from the buckets of the store. The store must
-// have every record.
+// recount computes how many records and live instances the shard has, and how many records use each version of a specification, from the
+// counts of the store's buckets. The store must have every record.
 func (s *Shard) recount() {
 	s.liveCount, s.records.Count = 0, 0
 	for _, version := range s.judge.Specs {
@@ -88,8 +90,8 @@ func (s *Shard) recount() {
 	}
 }
 
-// Checkpoint makes the state durable in one write, and returns its applied index. It does not block Apply while it writes. It may be called
-// again after an error, unless Err is set.
+// Checkpoint makes the shard's state durable in one write, and returns the index of the last log entry in that state. It does not block
+// Apply while it writes. It may be called again after an error, unless the shard has failed for good (Shard.Err).
 func (s *Shard) Checkpoint() (index uint64, err error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -121,7 +123,8 @@ func (s *Shard) Checkpoint() (index uint64, err error) {
 	return c.index, nil
 }
 
-// finishCheckpoint writes the unfinished checkpoint to the store, if there is one. The caller holds s.writing, but not the shard's lock.
+// finishCheckpoint writes the checkpoint that is prepared, or whose write has failed before, to the store, if there is one. The caller
+// holds the mutex s.writing, but not the shard's lock.
 func (s *Shard) finishCheckpoint() error {
 	c := s.unfinished
 	if err := s.Err(); err != nil || c == nil {
@@ -142,8 +145,8 @@ func (s *Shard) finishCheckpoint() error {
 	return nil
 }
 
-// checkConsistent returns an error if the state in memory must not go into a checkpoint or snapshot: the shard has failed, or a panic has
-// interrupted an entry. The caller holds the shard's lock.
+// checkConsistent returns an error if the state in memory must not go into a checkpoint or a snapshot of the shard: the shard has failed,
+// or a panic has interrupted a log entry. The caller holds the shard's lock.
 func (s *Shard) checkConsistent() error {
 	if err := s.Err(); err != nil || !s.applying {
 		return err
@@ -151,7 +154,7 @@ func (s *Shard) checkConsistent() error {
 	return errors.New("the last log entry was applied only in part")
 }
 
-// Checkpointed returns the applied index of the last checkpoint.
+// Checkpointed returns the index of the last log entry whose effects a checkpoint has made durable.
 func (s *Shard) Checkpointed() uint64 { return s.checkpointed.Load() }
 
 // Unwritten estimates the memory, in bytes, of the records that have changed since the last checkpoint. They cannot leave the cache.
@@ -174,23 +177,24 @@ func (s *Shard) CachedBytes() int64 {
 	return int64(s.records.Size + s.records.OpenSize)
 }
 
-// UseLoan lets the shard borrow memory beyond its cache for instances with long histories, which it needs only below feature.Pieces. Call
-// it before the first entry.
+// UseLoan lets the shard exceed the size of its record cache for instances with long histories, with memory that it borrows from a reserve
+// of its node. It needs that only below feature.Pieces, where long records are not cut into segments. Call it before the first log entry.
 func (s *Shard) UseLoan(loan *reserve.Loan) {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
 	s.records.Borrowing.Loan = loan
 }
 
-// Store returns the store of the shard. Restore replaces it, and closes the old one.
+// Store returns the key-value store that has the shard's records and checkpoint. Shard.Restore replaces it, and closes the old one.
 func (s *Shard) Store() kv.Store {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.records.Store
 }
 
-// Err returns the first error of a read from the store, or a bug that a search for deadlines or a checkpoint has met. After it the
-// shard applies nothing. The methods that read instances then return too few, so their callers must check Err afterwards.
+// Err returns the error that has stopped the shard for good, or nil: a failed read from the store, or a bug that a search for deadlines or
+// a checkpoint has met. After it the shard applies nothing. The methods that read instances then return too few, so their callers must
+// check Err afterwards.
 func (s *Shard) Err() error {
 	select {
 	case <-s.failed:
@@ -200,10 +204,11 @@ func (s *Shard) Err() error {
 	}
 }
 
-// Failed returns a channel that is closed when Err is set.
+// Failed returns a channel that is closed when an error has stopped the shard for good. Shard.Err returns that error.
 func (s *Shard) Failed() <-chan struct{} { return s.failed }
 
-// fail stops the shard for good: it sets Err, and closes the channel of Failed. Only the first call counts. It needs no lock.
+// fail stops the shard for good: Shard.Err then returns the error, and the channel of Shard.Failed is closed. Only the first call counts.
+// It needs no lock.
 func (s *Shard) fail(err error) {
 	s.failing.Do(func() {
 		s.failure = err

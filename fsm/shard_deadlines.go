@@ -16,23 +16,23 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Due is an instance with a deadline that has passed, or an identifier with a hold that has ended. The leader's timers get these from
-// Shard.Due, and propose the Command of each.
+// Due is an instance with a deadline that has passed, or an identifier with a held step whose time to wait is up. The timers of the shard's
+// leader get these from Shard.Due, and propose a command for each (Due.Command).
 type Due struct {
-	// Ref is the last step of the instance.
+	// Ref is the last step of the instance whose deadline has passed.
 	Ref StepRef
 	// Prune is set when the instance must be pruned. Held is set when the hold of a step of the identifier has ended; there may be no
 	// instance then, and Ref has only the key. If neither is set, a timeout or a missed deadline of a rule must be reported.
 	Prune, Held bool
 	// At is the deadline that has passed.
 	At time.Time
-	// until is the time up to which the sources of the specification have been read, if that is in the past, and else 0. The command lets
-	// only deadlines before it pass.
+	// until is the watermark of the instance's specification, if that is in the past, and else 0. The command that acts on this Due lets
+	// only deadlines before it pass, since a step that meets a later one may not have been read yet.
 	until int64
 }
 
-// Command returns the command that makes the shard act on the deadline. Apply checks the deadline again, by the
-// time of the entry. So the command does nothing if it is a repetition or comes too late, for example because the
+// Command returns the command that makes the shard act on the passed deadline: end a hold, prune, or report. The shard checks the deadline
+// again, by the time of the log entry. So the command does nothing if it is a repetition or comes too late, for example because the
 // instance has taken a step since.
 func (d Due) Command() *statev1.Command {
 	if d.Held {
@@ -44,9 +44,9 @@ func (d Due) Command() *statev1.Command {
 	return &statev1.Command{Kind: &statev1.Command_FireTimeout{FireTimeout: &statev1.FireTimeout{Step: d.Ref.Proto(), Until: d.until}}}
 }
 
-// Due lists up to limit instances whose deadline is strictly before now: held steps first, then timeouts, then deadlines of rules, then
-// prunes. If it lists none, next is the earliest deadline that is still to come, or zero if there is none. A later change of an instance or
-// of a model may add an earlier deadline, which Soonest then returns.
+// Due lists up to limit instances whose deadline is strictly before now: held steps whose time is up first, then timeouts, then deadlines
+// of rules, then prunes. If it lists none, next is the earliest deadline that is still to come, or zero if there is none. A later change of
+// an instance or of a model may add an earlier deadline, which Shard.Soonest then returns.
 //
 // The time that Due takes grows with the number of pairs of specification and state that have instances with deadlines, and with the cache,
 // not with the number of instances.
@@ -59,24 +59,25 @@ func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 	return s.listDue(now, limit, nil, judge.DeadlineKinds)
 }
 
-// DueBehind lists passed deadlines as Due does, for the timers of a leader. It leaves out those that a step on its way may still meet: the
-// deadlines after the horizon h, up to which the sources have been read, and those of versions for which a backlog of old steps is
-// arriving.
+// DueBehind lists up to limit passed deadlines for the timers of a leader, or else returns the next one, as Due does. But it leaves out
+// those that a step on its way may still meet: the deadlines after the watermarks in h, and all deadlines of a version whose steps are
+// arriving long after they happened, as when a sender catches up after an outage.
 func (s *Shard) DueBehind(now time.Time, limit int, h Horizon) (due []Due, next time.Time) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.listDue(now, limit, s.judge.Backlogs.WrapHorizon(h, now.UnixNano()), judge.DeadlineKinds)
 }
 
-// DueWithoutPrunes lists the ended holds, timeouts and missed deadlines that DueBehind lists, but no instances to prune.
+// DueWithoutPrunes lists ended holds, timeouts and missed deadlines for the timers of a leader, but no instances to prune, so that prunes
+// can wait and come in batches. Like DueBehind, it leaves out the deadlines that a step on its way may still meet.
 func (s *Shard) DueWithoutPrunes(now time.Time, limit int, h Horizon) (due []Due, next time.Time) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.listDue(now, limit, s.judge.Backlogs.WrapHorizon(h, now.UnixNano()), judge.PruneDeadline)
 }
 
-// Unreported reports whether the leader's timers have yet to act on something that may become a finding: a deadline or a timeout has passed
-// before both now and the horizon h, or held steps have waited long enough to adopt their instance.
+// Unreported reports whether the leader's timers have yet to act on something that may become a finding: a deadline or a timeout lies
+// before both now and its specification's watermark in h, or held rows of an outbox have waited long enough to adopt their instance.
 func (s *Shard) Unreported(now time.Time, h Horizon) bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -87,8 +88,8 @@ func (s *Shard) Unreported(now time.Time, h Horizon) bool {
 	return len(d.passed.Items) > 0 || s.outboxRowWaiter().anyAdoptionDue(h)
 }
 
-// listDue lists up to limit ended holds and passed deadlines, or else returns the next deadline. It looks only at the kinds of deadline
-// below kindLimit, and at deadlines before the horizon h, which may be nil. The caller holds the lock.
+// listDue lists up to limit ended holds and passed deadlines, or else returns the next deadline. It leaves out the kinds of deadline from
+// kindLimit on, and the deadlines after the watermarks in h, which may be nil. The caller holds the shard's lock.
 func (s *Shard) listDue(now time.Time, limit int, h Horizon, kindLimit judge.DeadlineKind) (due []Due, next time.Time) {
 	if s.restore.inProgress() {
 		return nil, time.Time{}
@@ -128,13 +129,14 @@ func (s *Shard) listDue(now time.Time, limit int, h Horizon, kindLimit judge.Dea
 	return due, next
 }
 
-// Soonest returns the earliest deadline that the last entry may have added, so that the timers can wake up for it; ok is false if it added
-// none. The deadline may be one that the shard does not act on, such as a timeout in a terminal state. If the entry changed which deadlines
-// the shard acts on, at is the Unix epoch, so that it is earlier than every deadline.
+// Soonest returns the earliest deadline that the last log entry may have added, so that the timers can wake up for it; ok is false if it
+// added none. The deadline may be one that the shard does not act on, such as a timeout in a terminal state. If the entry changed which
+// deadlines the shard acts on, at is the Unix epoch, so that it is earlier than every deadline.
 func (s *Shard) Soonest() (at time.Time, ok bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	// While a backlog of old steps arrives, deadlines wait anyway. Each of its entries would otherwise start a search.
+	// While a sender catches up on steps that happened long ago, deadlines wait anyway. So wake the timers only after a pause, or each log
+	// entry with such a step would make them search for deadlines.
 	if s.judge.Backlogs.LastStored == s.machine.Now && s.judge.SoonestDeadline != 0 {
 		return time.Unix(0, max(s.judge.SoonestDeadline, s.machine.Now+judge.BacklogPause)), s.judge.SoonestDeadline != machine.NoDeadline
 	}
@@ -154,17 +156,17 @@ type deadlineSearch struct {
 	judge   *judge.Judge
 	records *recordstore.RecordCache
 	now     int64
-	// horizon says how far the sources of each specification have been read. A later deadline has not passed, even if it is before now.
+	// horizon gives the watermark of each specification. A later deadline has not passed, even if it is before now.
 	horizon Horizon
-	// passed collects the deadlines that have passed, up to its limit, in the order of instanceDeadline.compare.
+	// passed collects the deadlines that have passed. If they are too many, it keeps the first by kind, version, state and time.
 	passed recordstore.FirstNCollector[instanceDeadline]
-	// soonest is the earliest deadline that is still to come. It is exact only if none has passed.
+	// soonest is the earliest deadline that is still to come. It is exact only if the search finds no deadline that has passed.
 	soonest int64
 }
 
-// run does the search, and leaves the results in passed and soonest. It returns a panic as an error, which halts the replica: the timers
-// call it, and a panic there would end the whole node.
-// The search leaves out the deadlines of kindLimit and of all later kinds.
+// run searches the shard's records, and leaves the passed deadlines in d.passed and the time of the next one in d.soonest. It leaves out
+// the kinds of deadline from kindLimit on. It returns a panic as an error, which halts only the replica: the timers call it, and a panic
+// there would end the whole node.
 func (d *deadlineSearch) run(kindLimit judge.DeadlineKind) (err error) {
 	defer bug.Catch(&err, "the search for deadlines")
 	defer recordstore.CatchMalformed(&err, "the index of deadlines")
@@ -196,9 +198,9 @@ func (d *deadlineSearch) run(kindLimit judge.DeadlineKind) (err error) {
 	return nil
 }
 
-// readBucket adds the deadlines of one kind from the index of a bucket, earliest first, until one has not passed or it has enough. It skips
-// the records that have changed since the last checkpoint, which run has seen. It moves the bucket's floor, the time at which the next
-// search begins to read, to the first entry that it has found.
+// readBucket collects the deadlines of one kind from the index of a bucket, earliest first, until one has not passed or it has as many as
+// were asked for. It skips the records that have changed since the last checkpoint, which the search reads from the cache. It stores the
+// time of the first index entry that it has found as the bucket's floor, where the next search begins to read.
 func (d *deadlineSearch) readBucket(bucket *recordstore.IndexBucket, kind judge.DeadlineKind) error {
 	version, floor, catchAll := d.judge.Spec(bucket.Spec), &bucket.Floors[kind], bucket.Flags.Has(recordstore.IsCatchAll)
 	index, earliest := bucket.Index(recordstore.UpdatedKind), instanceDeadline{kind: kind, spec: bucket.Spec, state: bucket.State, at: d.judge.DeadlineFromIndex(version, kind, floor.Load())}
@@ -220,18 +222,18 @@ func (d *deadlineSearch) readBucket(bucket *recordstore.IndexBucket, kind judge.
 		return at < d.passedBefore(bucket.Spec) && found < d.passed.Limit
 	})
 	if err == nil {
-		floor.Store(first) // the next checkpoint lowers the floor for the changed records that were skipped
+		floor.Store(first) // the next scan begins here, unless a checkpoint first writes changed records with earlier times
 	}
 	return err
 }
 
-// add puts a deadline into passed if it has passed, and otherwise lets it lower soonest.
+// add takes a deadline that the search has found. If it has passed, it joins the results. Otherwise it may be the next one to wake up for.
 func (d *deadlineSearch) add(found instanceDeadline) {
 	if found.at >= d.now {
 		d.soonest = min(d.soonest, found.at)
 		return
 	}
-	if found.at >= d.passedBefore(found.spec) { // nobody knows when the sources will have been read that far
+	if found.at >= d.passedBefore(found.spec) { // the watermark is behind, and nobody knows when it will get there: try again soon
 		d.soonest = min(d.soonest, d.now+horizonRetryInterval)
 		return
 	}
@@ -241,16 +243,16 @@ func (d *deadlineSearch) add(found instanceDeadline) {
 	d.passed.Add(found)
 }
 
-// matters reports whether a deadline at a time could change the result: it is in the past, or none has passed and it is the earliest so
-// far.
+// matters reports whether a deadline at the given time could change the result of the search: it is in the past, or no deadline has passed
+// and it is the earliest so far.
 func (d *deadlineSearch) matters(at int64) bool {
 	return at < d.now || at < d.soonest && len(d.passed.Items) == 0
 }
 
-// passedBefore returns the time before which the deadlines of a version have passed: now, or the version's horizon if that is earlier.
+// passedBefore returns the time before which the deadlines of a version have passed: now, or its watermark if that is earlier.
 func (d *deadlineSearch) passedBefore(key SpecKey) int64 { return min(d.now, d.horizon.Of(key)) }
 
-// horizonRetryInterval is how soon the timers search again if a deadline is in the past, but the sources have not been read that far.
+// horizonRetryInterval is how soon the timers search again if a deadline is in the past, but the watermark has not reached it yet.
 const horizonRetryInterval = int64(250 * time.Millisecond)
 
 // instanceDeadline is a deadline of the instance whose last step is ref. at is the last instant at which the next step is still in time, or
@@ -258,7 +260,7 @@ const horizonRetryInterval = int64(250 * time.Millisecond)
 type instanceDeadline struct {
 	kind judge.DeadlineKind
 	spec SpecKey
-	// state is empty for RuleDeadline.
+	// state is the state of the instance, by which timeouts and prunes are sorted. It is empty for the deadline of a rule.
 	state string
 	at    int64
 	ref   StepRef
@@ -273,16 +275,16 @@ func (d instanceDeadline) compare(o instanceDeadline) int {
 // Ref.
 type TimeoutResult struct {
 	Ref StepRef
-	// Fired is false when there was nothing to report: another step came, the deadline has not passed, the
-	// state is terminal, or the timeout was reported before.
+	// Fired is set if a timeout or a missed deadline was reported. It is false if another step came, the deadline has not passed, the state
+	// is terminal, or the timeout was reported before.
 	Fired bool
 }
 
-// applyFire reports the deadlines of rules that an instance has missed and, once for each step, that it has stayed in its state for too
-// long. It then looks for an order of the steps that avoids the fault. The command also starts the search for a better order that an
-// instance is owed once its steps have paused.
+// applyFire applies the command of the leader's timers for an instance. It reports the deadlines of rules that the instance has missed and,
+// once for each step, that it has stayed in its state for too long. It then looks for an order of the steps that avoids the fault. If an
+// earlier search for an order has left faults undecided, and no step has come for a while, it searches again.
 //
-// All inputs of the decision are replicated: the time of the entry, the last step, and the model at this index.
+// All inputs of the decision are replicated: the time of the log entry, the last step, and the model at this index.
 func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
 	res := &TimeoutResult{Ref: StepRefOf(c.GetStep())}
 	if rec := s.loadIfLastStep(res.Ref); rec != nil {
@@ -300,8 +302,8 @@ func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
 	return Result{Value: res}
 }
 
-// fireDeadlines reports the deadlines and the timeout of an instance that lie before both until and the time of the entry. It stores the
-// record if that has changed, and returns whether anything had passed.
+// fireDeadlines reports the deadlines and the timeout of an instance that lie before both the parameter until and the time of the log
+// entry. It stores the instance's record if that has changed, and returns whether any of them had passed.
 func (s *Shard) fireDeadlines(rec *judge.InstanceRecord, until int64) (fired bool) {
 	fired, changed := s.judge.JudgeDeadlines(rec, until)
 	if changed {
@@ -313,13 +315,12 @@ func (s *Shard) fireDeadlines(rec *judge.InstanceRecord, until int64) (fired boo
 // PruneResult is the result of the command PruneInstance, which removes the instance whose last step is Ref after its retention time.
 type PruneResult struct {
 	Ref StepRef
-	// Pruned is false when there was nothing to prune: another step came, the deadline has not passed, the
-	// instance must not be pruned in its state, or it was removed before.
+	// Pruned is set if the command removed the instance. It is false if another step came, the retention time has not passed, the instance
+	// must not be pruned in its state, or it was removed before.
 	Pruned bool
 }
 
-// applyPrune removes an instance that has had no step for long enough. Like a delete, it leaves a tombstone and
-// a report.
+// applyPrune removes an instance that has had no step for its retention time. Like a delete, it leaves a tombstone and a report.
 func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
 	ref := StepRefOf(c.GetStep())
 	res := &PruneResult{Ref: ref}

@@ -19,10 +19,10 @@ import (
 )
 
 // applyErase removes the instances of an erasure, and every mention of them: their held steps, and their identifiers in reports, deviations
-// and the catalog queue. It spares later incarnations than those that the command names, and a repeated command erases nothing. A step of
-// an erased instance that still awaits its verdict is never judged.
+// and the queue of items for the catalog. It spares later incarnations than those that the command names, and a repeated command erases
+// nothing. A step of an erased instance that still awaits its verdict is never judged.
 func (s *Shard) applyErase(c *statev1.Erasure) Result {
-	s.machine.LastErasure.Index = s.machine.Index // even a repeated command brings the identifiers into the log
+	s.machine.LastErasure.Index = s.machine.Index // even a repeated command names the erased identifiers, so it must be cut from the log
 	if c.GetNumber() <= s.machine.LastErasure.Number {
 		return Result{}
 	}
@@ -79,12 +79,13 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 		s.eraseEnded(eraser.Namespace)
 	}
 	if eraser.Ended || s.machine.Level >= feature.EraseEnded {
-		s.machine.Stage.Expire(s.restore.Ended + int64(stage.UploadExpiry) + 1) // a restore's uploads have whole instances
+		s.machine.Stage.Expire(s.restore.Ended + int64(stage.UploadExpiry) + 1) // the uploaded parts of a backup contain whole instances
 	}
 	return Result{}
 }
 
-// eraseRecord removes an instance or a tombstone, and leaves no tombstone. How far its sources were read passes into the high-water marks.
+// eraseRecord removes an instance or a tombstone for an erasure, and leaves no tombstone. Its positions in its sources pass into the
+// high-water marks, so that a source that is read again does not bring the instance back.
 func (s *Shard) eraseRecord(rec *judge.InstanceRecord) {
 	if in := rec.Live; in != nil {
 		s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.Spec.Proto(), Step: in.Ref(rec.Key).Proto(), State: in.State})
@@ -96,9 +97,9 @@ func (s *Shard) eraseRecord(rec *judge.InstanceRecord) {
 	s.removeRecord(rec)
 }
 
-// extendErasureIfGone counts the present log entry among those that may name something erased (ErasureMark.Index), if the shard has had an
-// erasure and knows nothing of the identifier k. It is for the commands that a leader makes about an instance, such as a verdict. One that
-// was on its way during an erasure brings the identifier into the log again.
+// extendErasureIfGone records the present log entry as the last that may name an erased identifier (ErasureMark.Index), so that it too is
+// cut from the log. It does so if the shard has had an erasure, and knows nothing of the identifier k. It is for commands about an
+// instance, such as a leader's verdict: one that was on its way during an erasure brings the identifier into the log again.
 func (s *Shard) extendErasureIfGone(k *statev1.Key) {
 	if s.machine.LastErasure.Number == 0 {
 		return
@@ -120,11 +121,12 @@ func (s *Shard) eraseEnded(namespace string) {
 		}
 		return nil
 	}
-	_ = s.judge.Reports.Each(collect) // only collect could fail, and it never does
+	_ = s.judge.Reports.Each(collect) // Each passes on only the errors of collect, which returns none
 	for _, r := range s.judge.Ledger.Reports() {
 		_ = collect(r)
 	}
-	// A split leaves the reports with the parent shard, which cannot know whether the instances of the child exist. They count as ended.
+	// A split leaves the reports with the parent shard, which cannot know whether the instances of the child shard exist. Those instances
+	// count as ended.
 	live := s.records.Incarnations(keys)
 	ended := func(ref StepRef) bool { return ref.Incarnation == 0 || ref.Incarnation != live[ref.Key] }
 	ids := map[string]bool{}
@@ -141,8 +143,8 @@ func (s *Shard) eraseEnded(namespace string) {
 	s.judge.Ledger.Rewrite(named, strip)
 }
 
-// quotedInstanceOf returns the instance whose values a report quotes. The incarnation is 0, for unknown, if the report is of a lost step
-// whose instance was gone: such a report names the instance that had the identifier by then.
+// quotedInstanceOf returns the instance whose data or metadata a report quotes. The incarnation is 0, for unknown, if the report is of a
+// held step that was lost because its instance was gone: such a report names the next instance of the identifier, if any.
 func quotedInstanceOf(r *statev1.ReportRecord) StepRef {
 	ref := StepRefOf(r.GetStep())
 	if r.GetLost().GetReason() == typesv1.LossReason_LOSS_REASON_INSTANCE_GONE {
@@ -151,8 +153,8 @@ func quotedInstanceOf(r *statev1.ReportRecord) StepRef {
 	return ref
 }
 
-// loseOrphanedHeldSteps removes the held steps of a namespace that carry values, and whose instance has ended. It reports them as lost, as
-// the end of their holds would.
+// loseOrphanedHeldSteps removes, for an erasure, the held steps of a namespace that carry data or other values, and whose instance has
+// ended. It reports them as lost, which they would have been at the end of their holds anyway.
 func (s *Shard) loseOrphanedHeldSteps(namespace string) {
 	for _, h := range s.held.Items() {
 		if h.key.Namespace != namespace || !slices.ContainsFunc(h.steps, heldStep.hasValues) {
@@ -165,8 +167,8 @@ func (s *Shard) loseOrphanedHeldSteps(namespace string) {
 	}
 }
 
-// isOrphaned reports whether a held step may have been sent to an instance that has ended. One that waits for its instance to begin was
-// not, unless an instance has had the identifier: the step may have come late for that one. rec may be nil.
+// isOrphaned reports whether a held step may have been sent to an instance that has ended. A step that waits for its instance to begin
+// counts only if an earlier instance may have had the identifier: the step may have come late for that instance. rec may be nil.
 func (s *Shard) isOrphaned(rec *judge.InstanceRecord, st heldStep) bool {
 	incarnation := st.cmd.GetIncarnation()
 	switch {
@@ -175,19 +177,21 @@ func (s *Shard) isOrphaned(rec *judge.InstanceRecord, st heldStep) bool {
 	case incarnation != 0, rec != nil && rec.Incarnation != 0:
 		return true
 	}
-	return s.isOutsideWindow(recordstore.TombstoneExpiry{At: st.arrived}) || st.arrived <= s.retention.forgottenThrough // a tombstone may have expired since
+	// The tombstone of an earlier instance may have expired since the step arrived.
+	return s.isOutsideWindow(recordstore.TombstoneExpiry{At: st.arrived}) || st.arrived <= s.retention.forgottenThrough
 }
 
-// erasedInitRequestIDs remembers hashes of the requests that began erased instances, for one request window. An erasure leaves no tombstone, so
-// a late retry would otherwise bring back an instance with its metadata.
+// erasedInitRequestIDs remembers hashes of the requests that began erased instances, for as long as the shard remembers any request id. An
+// erasure leaves no tombstone, so a late retry would otherwise bring back an instance with its metadata.
 type erasedInitRequestIDs struct {
-	// batches has one item for each erasure, in the order in which they expire. Snapshots share the items, so they never change.
+	// batches has the hashed requests of each erasure, in the order in which they expire. Snapshots of the shard share the items, so they
+	// never change.
 	batches []*statev1.ErasedRequests
-	// hashes counts how often each hash occurs in batches.
+	// hashes counts how often each hash occurs among all remembered erasures, so that a request can be looked up at once.
 	hashes map[uint64]int
 }
 
-// add remembers the hashes of one erasure. It ignores a batch without hashes.
+// add remembers the hashes of the requests that began the instances of one erasure. It ignores a batch without hashes.
 func (b *erasedInitRequestIDs) add(batch *statev1.ErasedRequests) {
 	if len(batch.GetHashes()) == 0 {
 		return
@@ -201,14 +205,14 @@ func (b *erasedInitRequestIDs) add(batch *statev1.ErasedRequests) {
 	}
 }
 
-// mayHaveErased reports whether an identifier may have been erased within the request window: an identifier of its group was, or a batch
-// from before feature.AllHoles does not list its groups.
+// mayHaveErased reports whether one of the remembered erasures may have removed an identifier. An erasure keeps only the groups, of 4,096,
+// into which its identifiers hash. One from before feature.AllHoles lacks even those, and so may have removed any identifier.
 func (b *erasedInitRequestIDs) mayHaveErased(key Key) bool {
 	return b.hashes[groupsSentinel] < len(b.batches) || b.hashes[groupHash(key)] > 0
 }
 
 // refuseErased returns an error for the retry of a request that began an erased instance, and nil for any other request. The log entry of
-// such a retry has the instance's metadata, so refuseErased counts it among those that must be cut from the log.
+// such a retry has the instance's metadata, so refuseErased adds it to the entries that the erasure must have cut from the log.
 func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
 	if len(s.erasedInitRequests.hashes) == 0 || s.erasedInitRequests.hashes[beginHash(KeyOf(k), requestID)] == 0 {
 		return nil
@@ -219,7 +223,8 @@ func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
 	return err
 }
 
-// expireErasedBeginnings forgets the requests that began erased instances, once their erasure is older than the request window.
+// expireErasedBeginnings forgets the requests that began erased instances, once their erasure is older than the time for which the shard
+// remembers request ids.
 func (s *Shard) expireErasedBeginnings() {
 	for b := &s.erasedInitRequests; len(b.batches) > 0 && s.isOutsideWindow(recordstore.TombstoneExpiry{At: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
 		if s.machine.Level >= feature.ResetTime {
@@ -233,7 +238,8 @@ func (s *Shard) expireErasedBeginnings() {
 	}
 }
 
-// beginHashesOf returns the beginHash of each remembered request that began, mocked or adopted an instance with the identifier of r.
+// beginHashesOf returns a hash of each remembered request that began, mocked or adopted an instance with the identifier of r. An erasure
+// keeps these hashes, to refuse retries that would bring the instance back.
 func beginHashesOf(r *judge.InstanceRecord) (hashes []uint64) {
 	current := ""
 	if r.Live != nil && r.Live.InitRequest != "" {
@@ -248,16 +254,17 @@ func beginHashesOf(r *judge.InstanceRecord) (hashes []uint64) {
 	return hashes
 }
 
-// beginHash returns the hash under which erasedInitRequests remembers the request that began an instance.
+// beginHash hashes the id of a request that began an instance, with its identifier. After an erasure, the hash alone recognises a retry.
 func beginHash(key Key, requestID string) uint64 {
 	return requests.HashOf(requests.Init, key.Namespace, key.ID, requestID)
 }
 
-// groupsSentinel stands among the hashes of an erasure to say that these also have the groupHash of each erased identifier, as they do from
-// feature.AllHoles on.
+// groupsSentinel is a flag among the hashes that the shard keeps of an erasure. It says that they cover not only the requests that began
+// the erased instances, but also the groups into which their identifiers hash (groupHash), as they do from feature.AllHoles on.
 const groupsSentinel = 1
 
-// groupHash returns a hash of the namespace and the group of an identifier. A group, one of 4,096, does not reveal the identifier.
+// groupHash returns a hash of an identifier's namespace and of its group, one of the 4,096 into which identifiers hash. It lets the shard
+// tell which identifiers may have been erased, without revealing any.
 func groupHash(key Key) uint64 {
 	return requests.HashOf(requests.Delete, key.Namespace, strconv.Itoa(int(groupOf(key))))
 }

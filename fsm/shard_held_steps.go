@@ -25,7 +25,8 @@ import (
 const (
 	// MaxHeldOfOne is the most steps that are held for one identifier. A further step that would be held is refused.
 	MaxHeldOfOne = 100
-	// MaxHeld and MaxHeldBytes limit the number and the size of all held steps of a shard.
+	// MaxHeld and MaxHeldBytes limit the number and the size of all held steps of a shard, which stay in memory. Beyond either, a step that
+	// would be held is refused.
 	MaxHeld      = 100_000
 	MaxHeldBytes = 64 << 20
 	// heldOverhead is roughly the bytes of memory that a held step takes besides its strings.
@@ -39,19 +40,21 @@ const (
 // For example, "ship" names the request of "pay" as its cause, and arrives first. It is held. When "pay" arrives and gets seq 2, "ship" is
 // released and gets seq 3. If "pay" has not come by the end of the hold, "ship" is judged without it.
 //
-// A held step names at least one cause, which may be spec.Initialisation. Its request id is not in the request window until it is released.
-// If it cannot be applied then, as when its instance never began, it becomes a lost step, which the shard reports.
+// A held step names at least one cause, which may be the beginning of its instance (spec.Initialisation). Its request id is not in the
+// request window until it is released. If it cannot be applied then, as when its instance never began, it becomes a lost step, which the
+// shard reports.
 type heldStep struct {
 	cmd *statev1.Step
-	// arrived is the time of the entry that brought the step.
+	// arrived is the time of the log entry that brought the step.
 	arrived int64
-	// until is when the hold ends. Shard.takeHeld then judges the step even if causes are missing, or reports it as lost.
+	// until is when the step stops waiting. The shard then judges it even if causes are missing, or else reports it as lost.
 	until int64
-	// principal is the caller that sent the step, for which its outcome is counted. It is empty before feature.Accounts.
+	// principal is the authenticated caller that sent the step. What becomes of the step is counted under that name. It is empty before
+	// feature.Accounts.
 	principal string
 }
 
-// size returns the bytes that a held step counts towards MaxHeldBytes. They do not include the step's data.
+// size returns the bytes that a held step counts towards the shard's limit for held steps, MaxHeldBytes. Its data is left out.
 func (st heldStep) size() int {
 	n := heldOverhead + len(st.cmd.GetKey().GetId()) + len(st.cmd.GetAction()) + len(st.cmd.GetToState()) + len(st.cmd.GetRequestId())
 	for _, id := range st.cmd.GetAfter() {
@@ -64,7 +67,8 @@ func (st heldStep) size() int {
 	return n
 }
 
-// hasValues reports whether a held step carries values that an erasure must remove: data, metadata, its sender, or what rows have told.
+// hasValues reports whether a held step carries values that an erasure must remove: data, metadata, its stamp, or what it tells of rows of
+// a database, such as a backfill.
 func (st heldStep) hasValues() bool {
 	hasOwn := st.cmd.GetData() != "" || st.cmd.GetStamp() != ""
 	return hasOwn || len(st.cmd.GetObservation().GetMeta()) > 0 || judge.HasRowFields(st.cmd.GetObservation())
@@ -76,8 +80,9 @@ func (st heldStep) happened() int64 {
 	return min(st.arrived, cmp.Or(st.cmd.GetObservation().GetReading().GetCommitTime(), st.cmd.GetEventTime(), st.arrived))
 }
 
-// isAccessibleTo reports whether a caller that may use an identifier may also see and remove one of its held steps. It may if the step can
-// be meant for the live instance, or only for specifications among specs, to which the caller is limited. rec may be nil.
+// isAccessibleTo reports whether a caller that may use an identifier may also see and remove one of its held steps. The caller may if the
+// step can be meant for the live instance, or only for specifications in specs, which are those that the caller has access to. rec may be
+// nil.
 func (st heldStep) isAccessibleTo(rec *judge.InstanceRecord, specs []string) bool {
 	sc := scopeOf(st.cmd)
 	if rec.Instance() != nil && sc.Has(rec.Spec.Name) {
@@ -86,8 +91,8 @@ func (st heldStep) isAccessibleTo(rec *judge.InstanceRecord, specs []string) boo
 	return sc.Within(specs)
 }
 
-// scopeOf returns the specifications for which a step can be meant: the one that it names, or else those that its sender is limited to. An
-// empty scope means all.
+// scopeOf returns the specifications for which a step can be meant: the one that it names, or else those that its sender has access to. An
+// empty result means all.
 func scopeOf(c *statev1.Step) machine.SpecScope {
 	if name := c.GetObservation().GetSpec(); name != "" {
 		return machine.SpecScope{name}
@@ -95,13 +100,13 @@ func scopeOf(c *statev1.Step) machine.SpecScope {
 	return c.GetSpecs()
 }
 
-// heldSteps has the held steps of an identifier, in the order in which they arrived. A value in Shard.held is replaced, never changed.
+// heldSteps has the held steps of one identifier, in the order in which they arrived. Once the shard has it, it is replaced, never changed.
 type heldSteps struct {
 	key   Key
 	steps []heldStep
 }
 
-// all returns the held steps. h may be nil.
+// all returns the held steps of the identifier, in the order of arrival. h may be nil.
 func (h *heldSteps) all() []heldStep {
 	if h == nil {
 		return nil
@@ -135,7 +140,7 @@ func (h *heldSteps) firstCause(i int) int {
 	return i
 }
 
-// firstEnd returns when the first hold of the identifier ends, as an item of Shard.holdEnds.
+// firstEnd returns the earliest time at which a held step of the identifier stops waiting, together with the identifier.
 func (h *heldSteps) firstEnd() heldStepDeadline {
 	e := heldStepDeadline{at: machine.NoDeadline, key: h.key}
 	for _, st := range h.steps {
@@ -144,7 +149,7 @@ func (h *heldSteps) firstEnd() heldStepDeadline {
 	return e
 }
 
-// snapshotRecord returns the held steps of the identifier as a snapshot stores them.
+// snapshotRecord returns the held steps of the identifier in the form in which a snapshot of the shard stores them.
 func (h *heldSteps) snapshotRecord() *statev1.Record {
 	rec := &statev1.HeldRecord{Key: h.key.Proto()}
 	for _, st := range h.steps {
@@ -153,7 +158,8 @@ func (h *heldSteps) snapshotRecord() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Held{Held: rec}}
 }
 
-// heldStepDeadline is the time at which the first hold of an identifier ends. Shard.holdEnds sorts these by time, for the leader's timers.
+// heldStepDeadline is the earliest time at which a held step of an identifier stops waiting. The shard keeps these sorted by time, for the
+// leader's timers.
 type heldStepDeadline struct {
 	at  int64
 	key Key
@@ -175,8 +181,8 @@ func (s *Shard) heldStepsOf(key Key) *heldSteps {
 	return h
 }
 
-// setHeld replaces the held steps of an identifier, and updates the totals and the order in which holds end. It keeps the slice steps,
-// which must not change afterwards.
+// setHeld replaces the held steps of an identifier. It updates the shard's count and sizes of held steps, and the timers' list of when
+// holds end. It keeps the slice steps, which must not change afterwards.
 func (s *Shard) setHeld(key Key, steps []heldStep) {
 	if old := s.heldStepsOf(key); old != nil {
 		s.holdEnds.Delete(old.firstEnd())
@@ -200,15 +206,15 @@ func (s *Shard) setHeld(key Key, steps []heldStep) {
 	s.judge.SoonestDeadline = min(s.judge.SoonestDeadline, end.at)
 }
 
-// minHeldStepBytes is the least that a held step counts in heldBytesByNamespace. The number of held steps is limited too, so a tiny step
-// takes as large a share of the capacity as one of this size.
+// minHeldStepBytes is the least that a held step counts towards its namespace's share of the shard's capacity for held steps. Their number
+// is limited as well as their bytes, so a tiny step uses up as much of that capacity as one of this size.
 const minHeldStepBytes = MaxHeldBytes / MaxHeld
 
 // heldBytesByNamespace has the bytes that the held steps of each namespace take, with their data. It keeps the outboxes of one namespace
 // from using up the shard's capacity for held steps.
 type heldBytesByNamespace map[string]int
 
-// add adds the sizes of steps to a namespace if sign is 1, and subtracts them if it is -1.
+// add adds the sizes of held steps to the total of their namespace if sign is 1, and subtracts them if it is -1.
 func (r heldBytesByNamespace) add(namespace string, steps []heldStep, sign int) {
 	for _, st := range steps {
 		r[namespace] += sign * max(st.size()+len(st.cmd.GetData()), minHeldStepBytes)
@@ -219,7 +225,7 @@ func (r heldBytesByNamespace) add(namespace string, steps []heldStep, sign int) 
 }
 
 // holdStep holds a step whose causes or instance have not arrived, and returns the response. It refuses the step if the identifier or the
-// shard holds too many. It keeps c. rec may be nil.
+// shard holds too many. It keeps the command c, so the caller must not reuse it. rec may be nil.
 func (s *Shard) holdStep(rec *judge.InstanceRecord, key Key, c *statev1.Step) Result {
 	old := s.heldStepsOf(key)
 	st := heldStep{cmd: c, arrived: s.machine.Now, until: s.machine.Now + int64(s.causeTimeout(rec))}
@@ -253,8 +259,8 @@ func (s *Shard) holdStep(rec *judge.InstanceRecord, key Key, c *statev1.Step) Re
 	}
 	res := s.heldResponse(rec, key, st)
 	s.judge.ActivityOf(res.Spec).Held++
-	// The new step may wait for an earlier held step whose sender does not know what came before. That held step may in turn have waited
-	// for the new step to arrive. Then releaseHeld can end both holds now.
+	// The new step may wait for an earlier held step whose sender does not know what came before it. That held step may in turn have waited
+	// for the new step to arrive. Then both can be released now.
 	took := s.releaseHeld(key, "")
 	if _, waits := s.heldStepsOf(key).find(c.GetRequestId()); len(took) > 0 || !waits && c.GetObservation() != nil && s.loadRecord(key) != nil {
 		rec = s.loadRecord(key)
@@ -268,8 +274,8 @@ func (s *Shard) holdStep(rec *judge.InstanceRecord, key Key, c *statev1.Step) Re
 	return Result{Value: res}
 }
 
-// causeTimeout returns how long a step is held: the time in the specification of its instance, if there is an
-// instance, else the default.
+// causeTimeout returns how long a held step waits for its causes: the time that the specification of the instance in rec sets, or the
+// default if there is no instance or no such setting.
 func (s *Shard) causeTimeout(rec *judge.InstanceRecord) time.Duration {
 	if rec != nil && rec.Live != nil {
 		if n := judge.DurationNanos(s.judge.Spec(rec.Live.Spec).Definition.GetCauseTimeout()); n > 0 {
@@ -279,7 +285,7 @@ func (s *Shard) causeTimeout(rec *judge.InstanceRecord) time.Duration {
 	return spec.DefaultCauseTimeout
 }
 
-// respondToHeldRetry responds to a request that has the same id as a held step. A retry learns that the step is still held, and another
+// respondToHeldRetry responds to a request that has the same id as a held step. A retry learns that the step is still held, and a different
 // request with that id is refused. done is false if no held step has the id.
 func (s *Shard) respondToHeldRetry(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, done bool) {
 	st, waits := s.heldStepsOf(key).find(c.GetRequestId())
@@ -308,19 +314,19 @@ func (s *Shard) heldResponse(rec *judge.InstanceRecord, key Key, st heldStep) *S
 
 // causeStatus says which of the causes of a step have arrived. The causes are the requests that the step names as having come before it.
 type causeStatus struct {
-	// missing has the ids of the requests that the step still waits for. spec.Initialisation stands for the beginning of the instance.
+	// missing has the request ids of the causes that have not arrived. spec.Initialisation stands for the beginning of the instance.
 	missing []string
-	// arrived has the sequence numbers of the causes that have arrived. latest is the one of them that happened last, or 0 if none is
+	// arrived has the sequence numbers of the causes that have arrived. latest is that of the cause that happened last, or 0 if none is
 	// known.
 	arrived []uint64
 	latest  uint64
-	// gone is the id of a cause that belongs to an instance which no longer exists, and is empty if there is none.
+	// gone is the request id of a cause that belongs to an instance which no longer exists, and is empty if there is none.
 	gone string
 }
 
-// causesOf returns the status of all that a new step has to wait for. That is the causes that it names, and more if it names
-// spec.Initialisation, which says that its sender does not know what came before. Such a step waits for the instance, and also for the
-// missing requests that other held steps wait for, since these requests may belong before the step. rec may be nil.
+// causesOf finds out which requests a new step has to wait for, and which have arrived. These are the causes that it names, and more if it
+// names the beginning of its instance (spec.Initialisation), which says that its sender does not know what came before. Such a step waits
+// for the instance, and also for the requests that other held steps wait for, since these may belong before it. rec may be nil.
 func (s *Shard) causesOf(rec *judge.InstanceRecord, c *statev1.Step) causeStatus {
 	found := s.findCauses(rec, c)
 	if followsUnknownSteps(c) && rec != nil && rec.Live != nil {
@@ -333,7 +339,7 @@ func (s *Shard) causesOf(rec *judge.InstanceRecord, c *statev1.Step) causeStatus
 }
 
 // findCauses looks up the causes that a step names in the request window of its identifier. A cause so old that the shard may have
-// forgotten it counts as arrived, or as gone if the identifier has no instance. rec may be nil.
+// forgotten it counts as arrived, or as belonging to an ended instance if the identifier has no live one. rec may be nil.
 func (s *Shard) findCauses(rec *judge.InstanceRecord, step *statev1.Step) (c causeStatus) {
 	key := KeyOf(step.GetKey())
 	for _, id := range step.GetAfter() {
@@ -366,8 +372,8 @@ func (s *Shard) findCauses(rec *judge.InstanceRecord, step *statev1.Step) (c cau
 	return c
 }
 
-// missingCauses lists the requests that the held steps of an identifier name, and that are really missing: they have not
-// arrived, and are not held themselves.
+// missingCauses lists the request ids that the held steps of an identifier name as causes, and that the shard has not seen at all: they are
+// neither applied nor held themselves.
 func (s *Shard) missingCauses(rec *judge.InstanceRecord) (missing []string) {
 	h := s.heldStepsOf(rec.Key)
 	if h == nil {
@@ -383,21 +389,22 @@ func (s *Shard) missingCauses(rec *judge.InstanceRecord) (missing []string) {
 	return missing
 }
 
-// followsUnknownSteps reports whether the sender of a step does not know what came before it. Such a step names spec.Initialisation as a
-// cause.
+// followsUnknownSteps reports whether the sender of a step does not know which steps came before it. Such a step names the beginning of its
+// instance (spec.Initialisation) as a cause.
 func followsUnknownSteps(c *statev1.Step) bool {
 	return slices.Contains(c.GetAfter(), spec.Initialisation)
 }
 
-// wasInOtherState reports whether e is a request that stored no step, and that found its instance in another state than the step e.Seq
-// leads to. That step, the last to have arrived by then, otherwise stands in for e as a cause.
+// wasInOtherState reports whether e is a remembered observation that stored no step, and that found its instance in another state than the
+// last step to have arrived by then (e.Seq) leads to. If a later step names e as its cause, that last step stands in for e, unless the
+// states differ in this way.
 func wasInOtherState(in *judge.Instance, e requests.Request) bool {
 	return e.Kind == requests.Observe && in.History.Has(e.Seq) && in.History.At(e.Seq).T.To != e.From
 }
 
-// releaseHeld takes the held steps that waited only for the request with this id, then the steps that waited for those, and so on. When no
-// such step is left, it also takes the steps whose senders do not know what came before, if no request is missing. It returns the steps
-// that got a sequence number.
+// releaseHeld judges and stores the held steps that waited only for the request with this id, then the steps that waited for those, and so
+// on. When no such step is left, it also releases the steps whose senders do not know what came before them, if no held step waits for a
+// request that has not arrived. It returns the steps that got a sequence number.
 func (s *Shard) releaseHeld(key Key, id string) (took []StepRef) {
 	if s.held.Len() == 0 {
 		return nil
@@ -419,8 +426,8 @@ func (s *Shard) releaseHeld(key Key, id string) (took []StepRef) {
 	return took
 }
 
-// removeHeld removes the held steps of an identifier for which ready returns true, and returns them. The caller must take them, or report
-// them as lost.
+// removeHeld removes the held steps of an identifier for which ready returns true, and returns them. The caller must judge and store them,
+// or report them as lost.
 func (s *Shard) removeHeld(key Key, ready func(*judge.InstanceRecord, heldStep) bool) (found []heldStep) {
 	h := s.heldStepsOf(key)
 	if h == nil {
@@ -458,12 +465,13 @@ func (s *Shard) removeHeldAfterUnknownSteps(key Key) []heldStep {
 }
 
 // takeHeld judges and stores a step that was just removed from the held ones, and records its absent causes as missing steps. took has the
-// step, and is empty for an observation that turns out to be no step. ok is false if the step cannot be applied; takeHeld then reports it
-// as lost, with the reason.
+// stored step, and is empty for an observation that turns out to be no step. ok is false if the step cannot be applied. takeHeld then
+// reports it as lost, with the reason, or only counts it if Spex itself may have lost the beginning of its instance.
 func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	releasing := s.outcomes.current
 	defer func() { s.outcomes.current = releasing }()
-	// The result of the releasing request has yet to be counted, even if no caller reads it. The held step must not overwrite it.
+	// The result of the request that releases this step has yet to be counted, even if no caller reads it. The held step's result must not
+	// reuse its memory.
 	s.results.keepLast(s.judge.ResultsUnread)
 	s.outcomes.current = currentRequestInfo{principal: st.principal}
 	rec := s.loadRecord(key)
@@ -514,17 +522,17 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	return nil, false
 }
 
-// EndHoldResult is the result of the command EndHold, which ends the holds of an identifier whose time is up.
+// EndHoldResult is the result of the command EndHold, which releases those held steps of an identifier whose time to wait is up.
 type EndHoldResult struct {
-	// Took has the steps that got a sequence number.
+	// Took has the held steps that were judged and stored, and so got a sequence number.
 	Took []StepRef
 	// Lost counts the held steps that could not be applied, and were reported as lost.
 	Lost int
 }
 
-// applyEndHold handles the steps of an identifier whose hold has ended by the time of the entry. Each gets a sequence number or is reported
-// as lost. A step that got a number releases the steps that waited only for it. The held causes of a step come before it, even if their own
-// holds have not ended.
+// applyEndHold handles the held steps of an identifier whose time to wait is up by the time of the log entry. Each gets a sequence number
+// or is reported as lost. A step that got a number releases the steps that waited only for it. The held causes of a step come before it,
+// even if their own holds have not ended.
 func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 	key, res := KeyOf(c.GetKey()), &EndHoldResult{}
 	res.Took = s.outboxRowWaiter().adoptByFirst(key)
@@ -551,8 +559,9 @@ func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 	}
 }
 
-// adjustHoldsAtBeginning is called when an instance begins. Steps may have been held for it before, with the default timeout. It changes
-// the end of these holds to the timeout of the instance's specification, and ends the holds of the steps for other specifications.
+// adjustHoldsAtBeginning updates the held steps of an identifier when its instance begins. They were held for the default time, since no
+// specification was known. It gives them the time that the instance's specification sets, and reports those for other specifications as
+// lost.
 func (s *Shard) adjustHoldsAtBeginning(rec *judge.InstanceRecord) {
 	h := s.heldStepsOf(rec.Key)
 	if h == nil {
@@ -569,8 +578,9 @@ func (s *Shard) adjustHoldsAtBeginning(rec *judge.InstanceRecord) {
 	}
 }
 
-// loseForeignHeldSteps reports as lost the held steps that cannot be meant for the specification spec, of which an instance has just begun.
-// While they were held, they would delay the instance's own steps, keep it pending, and be shown to its readers.
+// loseForeignHeldSteps is called when an instance of the specification spec has begun. It removes the identifier's held steps that cannot
+// be meant for that specification, and reports them as lost. If they stayed held, they would delay the instance's own steps, keep it
+// pending, and be shown to its readers.
 func (s *Shard) loseForeignHeldSteps(key Key, spec string) {
 	foreign := func(_ *judge.InstanceRecord, st heldStep) bool { return !scopeOf(st.cmd).Has(spec) }
 	for _, st := range s.removeHeld(key, foreign) {
@@ -581,31 +591,33 @@ func (s *Shard) loseForeignHeldSteps(key Key, spec string) {
 // minSourceHold is the shortest time for which an observation is held while another source, which may begin its instance, is behind.
 const minSourceHold = time.Second
 
-// skipOrHold handles an observation that finds no instance, and neither begins nor adopts one. As a rule it is skipped. But while another
-// source of the specification is behind, that source may still begin the instance. So the shard holds the observation until the instance
-// begins, or all sources have read past it. Only the leader knows the watermarks: it sets source_behind in the command, and proposes the
-// end of the hold.
+// skipOrHold handles an observation that finds no instance, and neither begins nor adopts one. Usually it is skipped. But while another
+// source of the specification has not been read as far, that source may still begin the instance. So the shard holds the observation until
+// the instance begins, or all sources have read past it. Only the leader knows the watermarks: it sets source_behind in the command, and
+// proposes the end of the hold.
 func (s *Shard) skipOrHold(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
 	switch o := c.GetObservation(); {
 	case !o.GetSourceBehind():
 	case slices.Contains(c.GetAfter(), spec.Initialisation): // the observation was held, and its hold has ended
 	case s.hasSpareHolds(key):
-		held := proto.CloneOf(c) // the decoder reuses the memory of c
+		held := proto.CloneOf(c) // the decoder of log entries reuses the memory of c
 		held.After = []string{spec.Initialisation}
 		return s.holdStep(rec, key, held)
 	}
 	return s.storeNoStep(key, rec, c, req, judge.EffectSkipped)
 }
 
-// hasSpareHolds reports whether the shard can hold a step that names no cause: the held steps must be below half of each limit. The other
-// half is for steps with causes. The step must not be refused instead, since a source that waited for capacity would keep its own watermark
-// from moving, and so these holds from ending.
+// hasSpareHolds reports whether the shard can hold a step that names no cause, and only waits for its instance to begin. The held steps
+// must fill less than half of the identifier's and the shard's limits; the other half is for steps with causes. If not, the step goes on
+// without a hold, and is not refused: a source that waited for capacity would keep its own watermark from moving, and so these holds from
+// ending.
 func (s *Shard) hasSpareHolds(key Key) bool {
 	return len(s.heldStepsOf(key).all()) < MaxHeldOfOne/2 && s.heldCount < MaxHeld/2 && s.heldBytes < MaxHeldBytes/2
 }
 
-// sourcesAreBehind reports whether a held step of an identifier waits for a source that has not read as far as that step, according to the
-// horizon h. Of the steps that wait to adopt the instance, only the earliest counts: once the sources have passed it, the wait is over.
+// sourcesAreBehind reports whether a held step of an identifier must go on waiting, because it waits for other sources and their watermark
+// in h has not reached it. Of the steps that wait to adopt the instance, only the earliest counts: once the sources have passed it, the
+// wait is over.
 func (s *Shard) sourcesAreBehind(key Key, h Horizon) bool {
 	waits := func(st heldStep) bool {
 		return st.awaitsSource() && h.Of(SpecKey{Namespace: key.Namespace, Name: st.cmd.GetObservation().GetSpec()}) < st.happened()
@@ -617,14 +629,15 @@ func (s *Shard) sourcesAreBehind(key Key, h Horizon) bool {
 // awaitsSource reports whether a step is held because another source of its specification is behind, and may still begin its instance.
 func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourceBehind() }
 
-// waitsToAdopt reports whether a held step is a row of an outbox that would adopt its instance, and waits because another source may have
-// an earlier step. The earliest of these steps adopts the instance (outboxRowWaiter.adoptByFirst).
+// waitsToAdopt reports whether a held step is a row of an outbox that can adopt its unknown instance, but waits because another source may
+// have an earlier step. In the end, the earliest of these rows adopts the instance (outboxRowWaiter.adoptByFirst).
 func (st heldStep) waitsToAdopt() bool {
 	return st.awaitsSource() && adopts(st.cmd) && otherSourcesOf(st.cmd) != typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED
 }
 
-// reportLostStep counts and reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier keeps it:
-// with its instance, or else like a tombstone, until the request window ends or an instance begins. rec may be nil.
+// reportLostStep counts and reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier's record
+// keeps it as a lost step: with its instance, or else like a tombstone, until request ids of that age expire or an instance begins. rec may
+// be nil.
 func (s *Shard) reportLostStep(rec *judge.InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
 	sc := scopeOf(st.cmd)
 	byScope := len(sc) > 0 && (rec == nil || !sc.Has(rec.Spec.Name))
@@ -654,10 +667,11 @@ func (s *Shard) reportLostStep(rec *judge.InstanceRecord, key Key, st heldStep, 
 	countLostImpact(&s.judge.Impact, rec.Instance(), report, st)
 }
 
-// reportLostStepByScope reports a lost step whose identifier has no specification, or one for which the step cannot be meant. The loss
-// counts for the specifications in the step's scope (scopeOf), and its reports say nothing about the instance. rec may be nil.
+// reportLostStepByScope reports a held step that cannot be applied, and whose identifier has no specification, or one for which the step
+// cannot be meant. It is reported under the specifications for which it can be meant (scopeOf), and these reports say nothing about the
+// instance. rec may be nil.
 func (s *Shard) reportLostStepByScope(rec *judge.InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
-	sc := machine.SpecScope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // two grants may name one specification
+	sc := machine.SpecScope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // a sender's access rights may name one twice
 	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
 	lost := func() *statev1.LostStepRecord {
 		return &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.arrived, EventTime: st.cmd.GetEventTime(), LostTime: s.machine.Now, Reason: reason}
@@ -677,7 +691,7 @@ func (s *Shard) reportLostStepByScope(rec *judge.InstanceRecord, key Key, st hel
 		if st.until < s.machine.Now {
 			report.Deadline = st.until
 		}
-		if len(sc) == 1 { // otherwise the data may belong to another specification than the report
+		if len(sc) == 1 { // with several possible specifications, the report could show the step's data to readers of the wrong one
 			report.Data = st.cmd.GetData()
 		}
 		if s.hasVersionOf(specKey) {
@@ -690,7 +704,7 @@ func (s *Shard) reportLostStepByScope(rec *judge.InstanceRecord, key Key, st hel
 	}
 }
 
-// likelySpecs returns the specifications of a scope for which a step with this action was probably meant. It leaves out those that are
+// likelySpecs returns those of the specifications in sc for which a step with this action was probably meant. It leaves out those that are
 // known to lack the action, unless none would remain.
 func (s *Shard) likelySpecs(namespace string, sc machine.SpecScope, action string) machine.SpecScope {
 	if len(sc) == 1 {
@@ -714,11 +728,12 @@ func (s *Shard) likelySpecs(namespace string, sc machine.SpecScope, action strin
 	return likely
 }
 
-// maxLostSteps is the most lost steps that the record of an identifier keeps. The oldest go first.
+// maxLostSteps is the most held steps that the record of an identifier remembers as lost, which means that they could not be applied. The
+// oldest go first.
 const maxLostSteps = MaxHeldOfOne
 
-// keepLostStep adds a lost step to the record of an identifier, in place of any with the same request id, and stores the record. If rec is
-// nil, it makes a tombstone for the purpose.
+// keepLostStep remembers a held step that could not be applied in the record of its identifier, in place of any with the same request id,
+// and stores the record. If rec is nil, it makes a tombstone for the purpose.
 func (s *Shard) keepLostStep(rec *judge.InstanceRecord, key Key, lost *statev1.LostStepRecord) {
 	next := &judge.InstanceRecord{Key: key}
 	if rec != nil {
@@ -732,8 +747,8 @@ func (s *Shard) keepLostStep(rec *judge.InstanceRecord, key Key, lost *statev1.L
 	s.storeRecord(next)
 }
 
-// countLostImpact adds the lost step st to the impact counters, which count findings by time and by the sender's release. r is the report
-// of the loss, and must have its Time set. in is nil if the step has no instance.
+// countLostImpact counts a held step that could not be applied in c, which counts findings by time and by the sender's release. r is the
+// report that the step st is lost, and must have its Time set. The instance in is nil if the step has none.
 func countLostImpact(c *judge.AffectedInstanceCounter, in *judge.Instance, r *statev1.ReportRecord, st heldStep) {
 	key, _ := ledger.KeyOf(r)
 	if c.Active() && key.Spec != "" {

@@ -18,48 +18,49 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Move says what a migration does, or would do, with one instance: it moves to the wanted version, or stays for a reason.
+// Move is the planned or actual result of a migration for one instance: it moves to the target version, or stays for a reason.
 type Move struct {
 	ID string
-	// From is the version that the instance had.
+	// From is the version of its specification that the instance had before the migration.
 	From uint64
-	// Stays is empty if the instance moves or has the wanted version already, and else is why it keeps another one. State is the instance's
-	// state if the reason is that the new version lacks it.
+	// Stays is why the instance keeps its old version, such as "busy". It is empty if the instance moves, or has the target version
+	// already. State is the instance's state if the reason is that the target version lacks it.
 	Stays, State string
 	// Unchecked is set if a rule of the new version lacks earlier steps that it needs. Overdue is set if a new deadline or timeout has
 	// passed already.
 	Unchecked, Overdue bool
-	// Expired is set if the instance is past its new prune timeout. PruneBlocked is set if its state may be pruned, but the instance has no
-	// prune deadline that counts, as while a rule still expects a step.
+	// Expired is set if the instance is past the retention time of its new version. PruneBlocked is set if that version prunes instances in
+	// its state, but cannot prune this one for now, as while a rule still expects a step.
 	Expired, PruneBlocked bool
 }
 
-// The values of Move.Stays: why a migration leaves an instance with its version. Users see them in spexv1.StayedInstances.
+// The values of Move.Stays: why a migration leaves an instance with its old version. Users see them in spexv1.StayedInstances.
 const (
-	staysFinished = "finished"
-	staysNoState  = "no_state"
-	staysBusy     = "busy"
-	staysDeleted  = "deleted"
-	staysLevel    = "feature_level"
-	staysRuledOut = "not_selected"
+	staysFinished = "finished"      // the instance expects no more steps, and both versions prune it alike
+	staysNoState  = "no_state"      // the target version lacks the instance's state
+	staysBusy     = "busy"          // a step is held or awaits its verdict, or the instance has changed since the move was planned
+	staysDeleted  = "deleted"       // the instance belongs to a deleted specification of the same name
+	staysLevel    = "feature_level" // the instance has finished, and such instances move only from feature.MigrateFinished on
+	staysRuledOut = "not_selected"  // the migration is only for instances with other metadata, or of other versions
 )
 
 const (
 	// maxEntryWork is the work after which a log entry begins to migrate no further instance, and maxInstanceWork the work after which the
-	// rules of one instance stay unchecked. One unit is about one application of a rule (rules.MigrationResult.Work).
+	// rules of one migrated instance stay unchecked. Both keep a migration from delaying steps for long. One unit is about one application
+	// of a rule (rules.MigrationResult.Work).
 	maxEntryWork    = 10_000
 	maxInstanceWork = 250_000
-	// moveWork is the fixed work of migrating one instance, besides the work for its steps.
+	// moveWork is the fixed work of migrating one instance, besides the work for its steps. One unit is about one application of a rule.
 	moveWork = 20
-	// maxMoves bounds the instances of a command, so that their identifiers fit in a log entry.
+	// maxMoves bounds the instances that one command migrates, so that their identifiers fit in a log entry.
 	maxMoves = 200
-	// maxPlanned bounds the instances on one page of a migration's plan, so that the read delays Apply only briefly.
+	// maxPlanned bounds the instances that one call reads to plan a migration, so that the read delays Apply only briefly.
 	maxPlanned = 1000
 )
 
-// PlanMigration plans one page of a migration to the version to, and changes nothing. plan lists the instances of the specification whose
-// ids come after the id after, and says why those that cannot move stay. cmd moves the others, and is nil if there are none. next is the
-// value of after for the next page, and is empty at the end.
+// PlanMigration plans one page of a migration to the version in the parameter to, and changes nothing. plan lists the instances of the
+// specification whose ids sort behind the parameter after, and says why those that cannot move keep their version. cmd is the command that
+// moves the others, and is nil if there are none. next is the value of after for the next page, and is empty at the end.
 //
 // first is the first version since the specification was last deleted (Catalog.FirstVersion). Instances of earlier versions stay.
 func (s *Shard) PlanMigration(to SpecKey, first uint64, after string) (plan []Move, cmd *statev1.Command, next string, err error) {
@@ -67,14 +68,14 @@ func (s *Shard) PlanMigration(to SpecKey, first uint64, after string) (plan []Mo
 }
 
 // PlanSiftedMigration is for Spex's own use. It plans one page of a migration as PlanMigration does, but an instance whose metadata fails
-// one of the tests stays, and is not unpacked.
+// one of the tests keeps its version, and its record is not decoded.
 func (s *Shard) PlanSiftedMigration(to SpecKey, first uint64, after string, tests []sieve.Test) (plan []Move, cmd *statev1.Command, next string, err error) {
 	return s.PlanSelectedMigration(to, first, after, &sieve.Migration{Tests: tests})
 }
 
-// PlanSelectedMigration is for Spex's own use. It plans one page of a migration as PlanMigration does, for the instances that only selects,
-// and sets the result fields of only. If only names superseded versions, the migration is lazy: the plan passes over the finished instances
-// that can move with their next step. The command may then name no instance, and only change which version succeeds which.
+// PlanSelectedMigration is for Spex's own use. It plans one page of a migration as PlanMigration does. The parameter only selects the
+// instances, and receives further results. If it names superseded versions, the migration is lazy: the plan leaves out the finished
+// instances that can move with their next step. The command may then name no instance, and only change which version succeeds which.
 func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, only *sieve.Migration) (plan []Move, cmd *statev1.Command, next string, err error) {
 	c := &statev1.MigrateInstances{Spec: to.Proto()}
 	migrator := s.lazyMigrator()
@@ -115,7 +116,7 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 					return
 				}
 				m.Stays, m.State = s.whyStays(rec, target)
-				if due := migrator.dueSuccessor(rec); due != nil && due != target { // the command makes that lazy move first, and then decides
+				if due := migrator.dueSuccessor(rec); due != nil && due != target { // an earlier lazy migration moves it first
 					only.Heirs[m.ID] = due.Key.Version
 					m.Stays, m.State = "", ""
 				}
@@ -140,7 +141,8 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 	return plan, cmd, next, nil
 }
 
-// migrationTarget returns the version to which instances are to move, or an error if it is not installed, was dropped, or has no model.
+// migrationTarget returns the version to which a migration moves instances, or an error if the shard has not installed it or has dropped
+// it, or if it has no model.
 func (s *Shard) migrationTarget(to SpecKey) (*judge.SpecVersionState, *Error) {
 	version, err := s.versionForNewInstance(to, "")
 	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
@@ -149,11 +151,11 @@ func (s *Shard) migrationTarget(to SpecKey) (*judge.SpecVersionState, *Error) {
 	return version, err
 }
 
-// whyStays returns why the live instance of rec cannot or need not move to the version to, or "" if it can move. state is set if the reason
-// is that the version lacks the instance's state. An instance with held steps, or with steps that await a verdict, is busy: these were
-// acknowledged under the old version, and the new one might refuse them.
+// whyStays returns why a migration cannot or need not move the live instance of rec to the target version, or "" if it can move. state is
+// set if the reason is that the target lacks the instance's state. An instance with held steps, or with steps that await a verdict, is
+// busy: these were acknowledged under the old version, and the new one might refuse them.
 //
-// whyStays disregards the feature level, since that of an idle shard is behind that of its next entry.
+// whyStays disregards the feature level: plans call it too, and an idle shard may still have a lower level than its next log entry.
 func (s *Shard) whyStays(rec *judge.InstanceRecord, to *judge.SpecVersionState) (why, state string) {
 	in := rec.Live
 	from := s.judge.Spec(in.Spec).TimeSettings
@@ -168,17 +170,18 @@ func (s *Shard) whyStays(rec *judge.InstanceRecord, to *judge.SpecVersionState) 
 	return "", ""
 }
 
-// expectsNoMoreSteps reports whether an instance has finished under both its own version and the version to: no rule has an open deadline,
-// and the state is terminal and allows no action that keeps it. A version that lacks the state expects no step.
+// expectsNoMoreSteps reports whether an instance has finished under both its own version and the target version of a migration: no rule has
+// an open deadline, and the state is terminal and allows no action that keeps it. A target that lacks the state expects no step.
 func (s *Shard) expectsNoMoreSteps(in *judge.Instance, to *judge.SpecVersionState) bool {
 	_, expects := rules.Next(in.Rules)
 	expects = expects || s.judge.Spec(in.Spec).MayStay(in.State) || to.HasState(in.State) && to.MayStay(in.State)
 	return !expects && s.judge.TerminalStatusOf(s.judge.Spec(in.Spec), in.State) == judge.IsTerminal && (!to.HasState(in.State) || s.judge.TerminalStatusOf(to, in.State) == judge.IsTerminal)
 }
 
-// applyMigrate moves the instances that the command names to another version, and makes that the successor of the superseded versions. It
-// checks each instance again, since the plan may be out of date. It stops when the entry has done maxEntryWork, and returns a Move for each
-// instance that it has reached. The others need another entry.
+// applyMigrate moves the instances that the command names to another version. For a lazy migration, it also makes that version the
+// successor of the superseded ones. It checks each instance again, since it may have changed after the command was planned. It stops when
+// the log entry has used up its budget (maxEntryWork), and returns a Move for each instance that it has reached. The others need another
+// entry.
 func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 	key := SpecKeyOf(c.GetSpec())
 	for _, in := range c.GetInstances() {
@@ -208,7 +211,7 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 		case rec == nil || rec.Live == nil || rec.Spec != SpecKey{Namespace: key.Namespace, Name: key.Name, Version: m.From}:
 			m.Stays = staysBusy
 		default:
-			if migrator.successorOf(s.judge.Spec(rec.Spec)) != to { // an earlier lazy migration may have to move it first
+			if migrator.successorOf(s.judge.Spec(rec.Spec)) != to { // an earlier lazy migration may have to move the instance first
 				rec = migrator.migrateIfDue(rec)
 			}
 			if m.Stays, m.State = s.whyStays(rec, to); m.Stays == "" && s.machine.Level < feature.MigrateFinished && s.expectsNoMoreSteps(rec.Live, to) {
@@ -227,7 +230,8 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 // ruleMigrationCache caches how the rules of old versions differ from those of one target version. The key is the number of the old version.
 type ruleMigrationCache map[uint64]*rules.Change
 
-// between returns how the rules differ between two versions, and computes that on the first call. to must always be the same version.
+// between returns how the rules differ between two versions, and computes that on the first call for each old version. The parameter to
+// must always be the same version.
 func (c ruleMigrationCache) between(from, to *judge.SpecVersionState) *rules.Change {
 	if c[from.Key.Version] == nil {
 		c[from.Key.Version] = rules.Compare(from.RuleSet, to.RuleSet)
@@ -235,8 +239,8 @@ func (c ruleMigrationCache) between(from, to *judge.SpecVersionState) *rules.Cha
 	return c[from.Key.Version]
 }
 
-// migrate moves the live instance of rec to the version to, rebuilds the state of its rules from its history, and stores a new record in
-// place of rec. change is how the rules of the two versions differ. Deadlines before now have passed, and are reported.
+// migrate moves the live instance of rec to the version in the parameter to, rebuilds its rule state from its history, and stores a new
+// record in place of rec. change is how the rules of the two versions differ. Deadlines before the parameter now are reported as passed.
 //
 // unchecked is set if a new rule lacks earlier steps that it needs, and overdue if a new deadline or timeout has passed already.
 func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, change *rules.Change, now int64) (unchecked, overdue bool) {
@@ -262,7 +266,8 @@ func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, c
 	if s.machine.Level >= feature.Past {
 		unrecorded = to.UnrecordedActions(in)
 	}
-	// The rules see the steps in the order in which they happened, numbered from 1 only if none is missing.
+	// The rules see the steps in the order in which they happened. Their numbers begin at 1 only if the history still begins with the
+	// instance's first step; 2 tells the rules that there were earlier ones.
 	steps, first := in.History.UpTo(in.Latest(), in.History.Len()), uint64(2)
 	if len(steps) > 0 && steps[0] == 1 {
 		first = 1
@@ -314,9 +319,9 @@ func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, c
 	return m.Unchecked, m.Overdue || in.TimedOut != 0 && in.TimedOut != old.TimedOut
 }
 
-// unseenActions returns a function that reports whether an instance which moves to the version to may have taken an action that its history
-// does not show. That happens because nobody reports an action which the specification lacks, as an earlier version of the instance may
-// have. The result is for rules.MigrationInput.Unseen, and is nil below feature.Adoption.
+// unseenActions returns a function that reports whether a migrating instance may have taken an action that its history does not show.
+// Nobody reports an action that the specification lacks, so that is possible if an earlier version of the instance lacked the action. The
+// rules of the target version need to know this (rules.MigrationInput.Unseen). The result is nil below feature.Adoption.
 func (s *Shard) unseenActions(rec *judge.InstanceRecord, to *judge.SpecVersionState) func(action string) bool {
 	if s.machine.Level < feature.Adoption {
 		return nil
@@ -335,9 +340,9 @@ func (s *Shard) unseenActions(rec *judge.InstanceRecord, to *judge.SpecVersionSt
 	}
 }
 
-// hasForeignPath reports whether an instance enters or leaves a rollout with a history that the rules of its next version, to, cannot
-// judge. On entering, it comes from another version than the rollout's old one. On leaving, it has taken a transition that the rollout
-// allowed and the next version lacks.
+// hasForeignPath reports whether a migration takes an instance into or out of a rollout version with a history that the rules of the target
+// version cannot judge. On entering, that is so if it comes from another version than the rollout's old one. On leaving, it is so if it has
+// taken a transition that the rollout allowed and the target lacks.
 func (s *Shard) hasForeignPath(rec *judge.InstanceRecord, to *judge.SpecVersionState) bool {
 	if r := to.Definition.GetRollout(); r != nil {
 		return r.GetFromVersion() != rec.Spec.Version
@@ -354,9 +359,9 @@ func (s *Shard) hasForeignPath(rec *judge.InstanceRecord, to *judge.SpecVersionS
 	return false
 }
 
-// historyShowsAction reports whether the history of an instance would show an action that is new in the successor version to, although
-// nobody has reported that action. It would if the instance's source tells each change of state, as an inferred step shows, and the action
-// always leads from one state of the version from to another.
+// historyShowsAction reports whether, in a lazy migration, an instance's history shows each time that it took an action which only the new
+// version has, although nobody has reported that action. It does if the action always leads from one state of the old version to another,
+// and the instance's source tells each change of state. A step whose action was inferred from its states is the sign of such a source.
 func historyShowsAction(in *judge.Instance, from, to *judge.SpecVersionState, action string) bool {
 	isHidden := func(t *typesv1.Transition) bool {
 		isKnownChange := t.From != t.To && from.HasState(t.From) && from.HasState(t.To)
@@ -373,14 +378,16 @@ func historyShowsAction(in *judge.Instance, from, to *judge.SpecVersionState, ac
 	return false
 }
 
-// sameTimeout reports whether an instance has the same transition timeout after a migration as before. A timeout that was reported then
-// stays reported. Its time alone cannot tell: after a restore it counts anew, and so may have been reported although it has not passed.
+// sameTimeout reports whether an instance has the same transition timeout after a migration as before. If so, a timeout that was reported
+// before the migration is not reported again. Whether it is due cannot tell that: after a restore its time counts anew, so it may have been
+// reported although it has not passed.
 func (s *Shard) sameTimeout(from, to *judge.SpecVersionState, in *judge.Instance) bool {
 	return s.judge.TransitionTimeout(from, in.State) == s.judge.TransitionTimeout(to, in.State) && !to.RuleSet.OwnsTimeout(in.Rules, in.State)
 }
 
 // savedStatesAfterMigration returns copies of the saved states of an instance from which a replay may still begin after a migration. Those
-// are the ones in a state that the new version has, and none if the rules differ. They lose their run state, as the instance does.
+// are the ones in a state that the new version has, and none if the rules differ. The copies forget the frontier and the violations of the
+// instance's run, as the instance itself does.
 func savedStatesAfterMigration(from, to *judge.SpecVersionState, saved []*statev1.SavedState) (kept []*statev1.SavedState) {
 	if len(saved) == 0 || !proto.Equal(ruleParts(from.Definition), ruleParts(to.Definition)) {
 		return nil
@@ -396,15 +403,15 @@ func savedStatesAfterMigration(from, to *judge.SpecVersionState, saved []*statev
 	return kept
 }
 
-// ruleParts returns the parts of a specification on which the state of its rules depends.
+// ruleParts returns a specification with only the parts on which the rule state of its instances depends: data, rules and timeouts.
 func ruleParts(s *typesv1.Specification) *typesv1.Specification {
 	return &typesv1.Specification{
 		Data: s.GetData(), Rules: s.GetRules(), Timeouts: s.GetTimeouts(), TransitionTimeout: s.GetTransitionTimeout(),
 	}
 }
 
-// pruneStatus reports whether an instance is past its prune timeout (expired), or is in a state that may be pruned but has no prune
-// deadline that counts (blocked). Both are false if its version never prunes that state.
+// pruneStatus reports whether an instance is past its retention time (expired), or is in a state that its version prunes but cannot be
+// pruned for now, as while a rule expects a step (blocked). Both are false if its version never prunes that state.
 func (s *Shard) pruneStatus(in *judge.Instance) (expired, blocked bool) {
 	version := s.judge.Spec(in.Spec)
 	if version.TimeSettings.PruneTimeoutIn(in.State) == 0 || version.TimeSettings.Prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.TerminalStatusOf(version, in.State) < judge.UnconfirmedEnd {
@@ -433,8 +440,8 @@ func (s *Shard) lazyMigrator() lazyMigrator {
 	return lazyMigrator{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo}
 }
 
-// setSuccessor makes the version to the successor of the superseded versions. to loses its own successor, since instances are to move
-// there. until is the time before which deadlines have passed, for the moves that follow.
+// setSuccessor begins a lazy migration: it makes the target version, to, the successor of the superseded versions. The target loses its own
+// successor, since instances are to stay there. When an instance moves later, only deadlines before the parameter until count as passed.
 func (m lazyMigrator) setSuccessor(to *judge.SpecVersionState, superseded []uint64, until int64) {
 	if m.entry.Level < feature.Heirs {
 		return
@@ -447,7 +454,8 @@ func (m lazyMigrator) setSuccessor(to *judge.SpecVersionState, superseded []uint
 	to.Successor = judge.SuccessorVersion{}
 }
 
-// successorOf returns the successor of a version, or nil if it has none to which instances can move. version may be nil.
+// successorOf returns the version to which a lazy migration moves the instances of a version, or nil if there is none that can take them.
+// version may be nil.
 func (m lazyMigrator) successorOf(version *judge.SpecVersionState) *judge.SpecVersionState {
 	if version == nil || version.Successor.Record == nil {
 		return nil
@@ -459,7 +467,7 @@ func (m lazyMigrator) successorOf(version *judge.SpecVersionState) *judge.SpecVe
 	return to
 }
 
-// awaitsInstances reports whether a version is the successor of one that still has records, so that instances may yet move to it.
+// awaitsInstances reports whether a lazy migration may yet move instances to a version: it is the successor of one that records still use.
 func (m lazyMigrator) awaitsInstances(version *judge.SpecVersionState) bool {
 	for _, other := range m.judge.Specs {
 		if other.Uses > 0 && m.successorOf(other) == version {
@@ -469,9 +477,9 @@ func (m lazyMigrator) awaitsInstances(version *judge.SpecVersionState) bool {
 	return false
 }
 
-// withPredecessors returns the versions that a lazy migration to the version to supersedes: the given ones, and those whose successor is
-// one of them, so that no successor gets a successor. It also includes the versions whose successor is to already, as the command of the
-// first page leaves them. It takes the shard's lock for reading.
+// withPredecessors returns all versions whose instances a lazy migration is to move to its target, the parameter to. These are the given
+// ones, and those whose successor is one of them, so that no successor gets a successor. It also includes the versions whose successor is
+// the target already, as it is once the first page of the migration has been applied. It takes the shard's lock for reading.
 func (m lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64 {
 	if len(superseded) == 0 {
 		return nil
@@ -492,7 +500,8 @@ func (m lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64
 	return slices.Compact(all)
 }
 
-// dueSuccessor returns the successor version to which the instance of a record would move now, or nil if it would stay. rec may be nil.
+// dueSuccessor returns the version to which a lazy migration moves the instance of rec if a step comes now, or nil if it keeps its version.
+// rec may be nil.
 func (m lazyMigrator) dueSuccessor(rec *judge.InstanceRecord) *judge.SpecVersionState {
 	if rec.Instance() == nil {
 		return nil
@@ -508,8 +517,8 @@ func (m lazyMigrator) dueSuccessor(rec *judge.InstanceRecord) *judge.SpecVersion
 	return to
 }
 
-// migrateIfDue moves the instance of a record to the successor of its version, if it can, and returns the record as it is then. rec may be
-// nil.
+// migrateIfDue carries out a lazy migration for the instance of rec: it moves it to the successor of its version, if there is one and the
+// instance can move. It returns the identifier's record as it is then. rec may be nil.
 func (m lazyMigrator) migrateIfDue(rec *judge.InstanceRecord) *judge.InstanceRecord {
 	to := m.dueSuccessor(rec)
 	if to == nil {
@@ -523,24 +532,26 @@ func (m lazyMigrator) migrateIfDue(rec *judge.InstanceRecord) *judge.InstanceRec
 	return m.shard.loadRecord(rec.Key)
 }
 
-// lazyMigrationFilter tells the plan of a lazy migration which buckets it can pass over, because the move of their instances can be deferred
-// until their next step. It serves one call of Shard.PlanSelectedMigration, which holds the shard's lock whenever it calls a method.
+// lazyMigrationFilter says which buckets need not be read to plan a lazy migration, because their instances can wait for their next step
+// before they move. It serves one call of Shard.PlanSelectedMigration, which holds the shard's lock whenever it calls a method.
 type lazyMigrationFilter struct {
 	shard *Shard
 	// to is the target of the migration, which is to become the successor of the superseded versions.
 	to         SpecKey
 	superseded []uint64
-	// deferrable caches the results of canDeferIn, by version and state.
+	// deferrable caches, by old version and state, whether the instances there can wait for their next step before they move.
 	deferrable map[recordstore.BucketKey]bool
 }
 
-// skips reports whether the plan can pass over the instances of a bucket: they have the target version already, or their move is deferred.
+// skips reports whether a lazy migration need not read the instances of a bucket: they have the target version already, or can wait for
+// their next step before they move.
 func (d *lazyMigrationFilter) skips(bucket *recordstore.BucketKey) bool {
 	return bucket.Spec == d.to || d.defers(bucket)
 }
 
-// defers reports whether the instances of a bucket can wait for their next step before they move. They must have a superseded version, no
-// deadline of a rule and nothing overdue, and canDeferIn must accept their state. A catch-all bucket is never deferred.
+// defers reports whether, in a lazy migration, the instances of a bucket can wait for their next step before they move. They must have a
+// superseded version, no deadline of a rule and nothing overdue, and have finished in a state that both versions treat alike (canDeferIn).
+// The instances of a catch-all bucket, whose states differ, cannot wait.
 func (d *lazyMigrationFilter) defers(bucket *recordstore.BucketKey) bool {
 	if bucket.Flags.Has(recordstore.IsCatchAll|recordstore.HasRuleDeadline|recordstore.IsOverdue) || !slices.Contains(d.superseded, bucket.Spec.Version) {
 		return false
@@ -554,8 +565,9 @@ func (d *lazyMigrationFilter) defers(bucket *recordstore.BucketKey) bool {
 	return canDefer
 }
 
-// canDeferIn reports whether an instance of the version from has finished in a state, and the target version would treat it the same until
-// its next step: neither has a timeout there, both prune alike, and the new rules lose nothing by the wait.
+// canDeferIn reports whether a lazy migration can leave the instances in a state of an old version, from, until their next step. The state
+// must be terminal, and the target version must treat it the same until then: neither version has a timeout there, both prune alike, and
+// the new rules lose nothing by the wait.
 func (d *lazyMigrationFilter) canDeferIn(from *judge.SpecVersionState, state string) bool {
 	s := d.shard
 	to, err := s.migrationTarget(d.to)
@@ -577,7 +589,8 @@ func (d *lazyMigrationFilter) canDeferIn(from *judge.SpecVersionState, state str
 	return samePruning && rules.Compare(from.RuleSet, to.RuleSet).CanWait(to.Table().Moves)
 }
 
-// countDeferred returns the number of instances whose move is deferred, and to which the version to allows a further step.
+// countDeferred returns how many instances a lazy migration leaves until their next step, of those to which the target version allows a
+// further step.
 func (d *lazyMigrationFilter) countDeferred(to *judge.SpecVersionState) (sum int) {
 	s := d.shard
 	s.records.EachBucket(d.to.Namespace, d.to.Name, func(bucket *recordstore.BucketKey, n int) {

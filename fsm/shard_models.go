@@ -13,9 +13,9 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// applyInstall installs a version of a specification on the shard, with its model and its frontier table. If the version is installed
-// already, it only adds what the shard may lack: the frontier table, and the rollout that the version has ended. It refuses a version that
-// the shard has dropped.
+// applyInstall installs a version of a specification on the shard, with its model and the table by which the judge moves the frontier of a
+// run. If the version is installed already, it only adds what the shard may lack: that table, and the rollout that ended with this version,
+// whose steps may still arrive. It refuses a retired version that the shard has dropped.
 func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
 	content := &statev1.SpecificationContent{}
 	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
@@ -37,7 +37,8 @@ func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
 		s.judge.InstallRollout(version, content.GetEndedRollout())
 		return Result{}
 	} else if version != nil && c.GetModeRevision() < version.ModeRevision {
-		// A seal relies on this check: a leader with an old view of the catalog must not bring back a mode that this shard has left.
+		// The seal of a model relies on this check: a leader with an old view of the catalog must not bring back a mode, such as learning,
+		// that this shard has left.
 		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "mode revision %d of %q is older than this shard's %d", c.GetModeRevision(), key.Name, version.ModeRevision)
 	}
 	version = s.judge.SpecOrNew(key)
@@ -51,8 +52,9 @@ func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
 }
 
 // FrontierTableOf computes the table with which shards follow the run of an instance through a specification: for each node of the
-// specification, the nodes to which each action leads. The table belongs in the payload of InstallSpecification. Apply must not compute it:
-// a release that numbers the nodes differently would reach another state from the same log.
+// specification's graph, the nodes to which each action leads. The table belongs in the payload of the command InstallSpecification. A
+// shard must not compute it while it applies the log: a release that numbers the nodes differently would reach another state from the same
+// log.
 func FrontierTableOf(def *typesv1.Specification) (*statev1.FrontierTable, error) {
 	s, err := spec.FromProto(def)
 	if err != nil {
@@ -70,8 +72,8 @@ func FrontierTableOf(def *typesv1.Specification) (*statev1.FrontierTable, error)
 	return out, nil
 }
 
-// applyExtend brings the shard's copy of a model up to a newer version from the catalog. It refuses changes that begin after the version
-// which the shard has.
+// applyExtend brings the shard's copy of a model up to date with changes from the catalog. It refuses changes that build on a newer version
+// of the model than the shard has.
 func (s *Shard) applyExtend(c *statev1.ExtendModel) Result {
 	content := &statev1.ModelContent{}
 	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
@@ -90,16 +92,16 @@ func (s *Shard) applyExtend(c *statev1.ExtendModel) Result {
 
 // ModeResult is the result of the command SetModelMode, which lets a model learn, or begins or completes its seal.
 type ModeResult struct {
-	// Changed is false if the shard already had this revision of the mode, or a later one.
+	// Changed is set if the shard has taken the model's new mode, and false if it already had this revision of the mode, or a later one.
 	Changed bool
 	// Settled lists the steps that awaited a verdict and got it by this command.
 	Settled []StepRef
 }
 
-// applyMode changes the mode of a model. When a seal has ended, it also handles the steps that arrived during the seal, in the order of
-// their references. If the model has the step now, the step is ok. If not, it depends on the new mode: a learning model learns the step,
-// unless the model is full. Otherwise applyMode decides by which versions the leader will judge the step: it is stored already, so the
-// shard cannot refuse it.
+// applyMode changes the mode of a model. If that completes or aborts a seal, it also handles the steps that arrived during the seal and
+// await a verdict, sorted by instance and sequence number. A step that the model has now is ok. A learning model learns any other, unless
+// the model is full. For the rest, applyMode fixes the versions of the model and of the pending deviations by which the leader will judge
+// them: they are stored already, so the shard cannot refuse them.
 func (s *Shard) applyMode(c *statev1.SetModelMode) Result {
 	key := SpecKeyOf(c.GetSpec())
 	switch c.GetMode() {
@@ -112,7 +114,8 @@ func (s *Shard) applyMode(c *statev1.SetModelMode) Result {
 	}
 	changed := &statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_MODEL_MODE, Spec: key.Proto(), Mode: c.GetMode(), ModeRevision: c.GetModeRevision()}
 	if entry, dropped := s.dropped.find(key); dropped {
-		// This shard has dropped the version. But the catalog has it while other shards need it, and a seal waits for every shard.
+		// This shard has dropped the retired version. But the catalog keeps it while other shards need it, and the seal of its model waits
+		// until every shard has acknowledged the mode.
 		if c.GetModeRevision() <= entry.modeRevision {
 			return Result{Value: &ModeResult{}}
 		}
@@ -177,15 +180,15 @@ func (s *Shard) allowAfterSeal(version *judge.SpecVersionState, w *judge.Awaitin
 }
 
 // pinVerdictVersions decides that a step which awaits its verdict is judged by the present versions of the model and of the pending
-// deviations. From then on, Cases lists the step.
+// deviations. From then on the shard's leader can compute the verdict (Shard.Cases).
 func (s *Shard) pinVerdictVersions(version *judge.SpecVersionState, w *judge.AwaitingStep) {
 	settled := *w
 	settled.VersionsDecided, settled.ModelVersion, settled.PendingVersion = true, version.ModelVersion, version.PendingVersion
 	s.judge.Awaiting.Set(&settled)
 }
 
-// removeSealedDeviations removes the deviations of the forbidden transitions that a model has learned, and still has now that it is sealed.
-// The person who sealed it has taken responsibility for them.
+// removeSealedDeviations is called when a learned model is sealed. It removes the deviations of the forbidden transitions that the model
+// has learned and still has. The person who sealed it has taken responsibility for them.
 func (s *Shard) removeSealedDeviations(version *judge.SpecVersionState) {
 	for _, d := range version.Deviations.Items() {
 		if _, known := version.Model.Get(d.T); known && d.RunViolation != nil && d.Reason != model.ReasonRunViolation {
@@ -203,11 +206,13 @@ type Case struct {
 	// ModelVersion and PendingVersion are the versions of the model and of the pending deviations by which the step
 	// must be judged.
 	ModelVersion, PendingVersion uint64
-	// Accepted counts the transitions that a person has accepted into the model. It may grow within one version of the model.
+	// Accepted counts the transitions that a person has accepted into the model, on which the verdict depends too. It may grow while the
+	// version of the model stays the same.
 	Accepted int
 }
 
-// Cases lists up to limit steps whose verdict the shard's leader can compute now. They are sorted by reference, and begin behind after.
+// Cases lists up to limit steps that await a verdict which the shard's leader can compute now. They are sorted by instance and sequence
+// number, and begin behind the step in the parameter after.
 func (s *Shard) Cases(after StepRef, limit int) []Case {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -224,13 +229,14 @@ func (s *Shard) Cases(after StepRef, limit int) []Case {
 	return list
 }
 
-// Evidence has what the shard's leader needs to compute the verdict of a Case, as it was at the versions which the Case names.
+// Evidence has what the shard's leader needs to judge a step that a sealed, learned model lacks: the specification, and the model and the
+// pending deviations at the versions that the step's Case names.
 type Evidence struct {
 	Definition *typesv1.Specification
 	Model      []model.Transition
-	// Pending has the deviating transitions that were found harmless so far.
+	// Pending has the deviating transitions that were found harmless so far. A new one is also judged together with them.
 	Pending []model.Transition
-	// Accepted has the transitions that a person has accepted by now, whatever the versions.
+	// Accepted has all transitions that a person has accepted into the model by now, and not only those of the model's requested version.
 	Accepted []model.Transition
 }
 
@@ -246,17 +252,18 @@ func (s *Shard) Evidence(key SpecKey, modelVersion, pendingVersion uint64) (e Ev
 	return Evidence{Definition: version.Definition, Model: version.Model.Through(modelVersion), Pending: version.Pending.Through(pendingVersion), Accepted: version.Accepted.Through(1)}, true
 }
 
-// VerdictResult is the result of the command RecordVerdict, which brings the leader's verdict on the step Ref.
+// VerdictResult is the result of the command RecordVerdict, by which the shard's leader gives a verdict to the step Ref, which awaits one.
 type VerdictResult struct {
 	Ref StepRef
-	// First is set if the command gave the step its verdict, which is Judgement. It is false when nothing changed: the step already had its
-	// verdict, or the versions by which it is judged have changed since the judgement.
+	// First is set if the command gave the step its verdict, which is then in the field Judgement. It is false when nothing changed: the
+	// step already had its verdict, or the leader has used other versions of the model or of the pending deviations than the step needs.
 	First     bool
 	Judgement *typesv1.Judgement
 }
 
 // applyVerdict records the verdict that the shard's leader has computed for a step which awaits one. Only the first verdict counts, and
-// only if it was computed by the versions that the step awaits. A step that a missing step excuses gets the verdict OK instead.
+// only if it was computed by the versions of the specification, the model and the pending deviations that were fixed for the step. A step
+// that a missing step excuses gets the verdict OK instead.
 func (s *Shard) applyVerdict(c *statev1.RecordVerdict) Result {
 	ref := StepRefOf(c.GetStep())
 	judgement := c.GetJudgement()
@@ -280,8 +287,8 @@ func (s *Shard) applyVerdict(c *statev1.RecordVerdict) Result {
 	return Result{Value: &VerdictResult{Ref: ref, First: true, Judgement: judgement}}
 }
 
-// storeVerdict gives a step that awaits its verdict the judgement: in its history, if the instance still keeps it, and in the request
-// window, so that every later response is the same. It counts the step, and reports it if it deviates.
+// storeVerdict stores the judgement of a step that has awaited its verdict: in the history, if the instance still keeps the step, and in
+// the request window, so that every later response is the same. It counts the step, and reports it if it deviates.
 func (s *Shard) storeVerdict(w *judge.AwaitingStep, judgement *typesv1.Judgement) {
 	s.judge.Awaiting.Delete(w)
 	version := s.judge.Spec(w.Spec)
@@ -317,8 +324,8 @@ func (s *Shard) storeVerdict(w *judge.AwaitingStep, judgement *typesv1.Judgement
 	}
 }
 
-// Outbox lists up to limit items of the catalog queue, oldest first. These are the learned transitions and the deviations that the shard
-// has found, and that the catalog has not acknowledged. The queue has nothing to do with the outbox table of a service.
+// Outbox lists up to limit items of the shard's queue for the catalog, oldest first. These are the learned transitions and the deviations
+// that the shard has found, and that the catalog has not acknowledged. The queue has nothing to do with the outbox table of a service.
 func (s *Shard) Outbox(limit int) []*statev1.OutboxItem {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -330,14 +337,15 @@ func (s *Shard) Outbox(limit int) []*statev1.OutboxItem {
 	return list
 }
 
-// LastOutbox returns the id of the newest item that was ever in the catalog queue (see Outbox), or 0.
+// LastOutbox returns the id of the newest learned transition or deviation that the shard has ever queued for the catalog, or 0.
 func (s *Shard) LastOutbox() uint64 {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.judge.NextQueueID - 1
 }
 
-// OldestOutbox returns the id of the oldest item in the catalog queue (see Outbox); ok is false if the catalog has acknowledged all.
+// OldestOutbox returns the id of the oldest learned transition or deviation that the shard has queued for the catalog, and that the catalog
+// has not acknowledged. ok is false if there is none.
 func (s *Shard) OldestOutbox() (id uint64, ok bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -345,8 +353,8 @@ func (s *Shard) OldestOutbox() (id uint64, ok bool) {
 	return item.GetId(), ok
 }
 
-// Unsent reports whether the catalog queue has transitions that the shard has learned for a version. A seal must wait until the catalog has
-// these.
+// Unsent reports whether the shard has learned transitions for the model of a version that the catalog has not acknowledged. The seal of
+// that model must wait until the catalog has them.
 func (s *Shard) Unsent(key SpecKey) bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -358,7 +366,8 @@ func (s *Shard) Unsent(key SpecKey) bool {
 	return unsent
 }
 
-// applyAcknowledge removes the items that the catalog has received from the catalog queue: all up to the id in the command.
+// applyAcknowledge removes the learned transitions and deviations that the catalog has received from the shard's queue for the catalog: all
+// up to the id in the command.
 func (s *Shard) applyAcknowledge(c *statev1.AcknowledgeOutbox) Result {
 	for {
 		item, ok := s.judge.CatalogQueue.Min()

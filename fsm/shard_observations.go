@@ -19,9 +19,9 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// applyObservation applies the command for a step that comes from a source, and returns the response. It checks the caller's scope and the
-// feature level, lets a re-ingest replace the instance, and then goes by the record's position: to applyUnread if that is new, and else to
-// applyAlreadyRead.
+// applyObservation applies the command for a step that comes from a source, and returns the response. It checks the caller's access to the
+// specification and the feature level, and lets a re-ingest replace the instance. The position of the source's record then decides whether
+// the step is handled as new (applyUnread) or as read before (applyAlreadyRead).
 func (s *Shard) applyObservation(c *statev1.Step) Result {
 	key, o := KeyOf(c.GetKey()), c.GetObservation()
 	rec := s.loadRecord(key)
@@ -63,9 +63,9 @@ func (s *Shard) applyObservation(c *statev1.Step) Result {
 	return res
 }
 
-// applyAlreadyRead applies an observation whose position its identifier has passed, or that may belong to an erased instance. Usually it
-// only responds that the record was read. But a record whose number its source has left out so far is judged as a late step if it can be,
-// and one that is new and cannot be judged is dropped and counted.
+// applyAlreadyRead applies an observation whose position is not after the last one that its identifier has read, or that may belong to an
+// erased instance. Usually it only responds that the source's record was read. But a record whose number its source has left out so far is
+// judged as a late step if it can be. One that is new and cannot be judged is dropped, and counted as not checked.
 func (s *Shard) applyAlreadyRead(key Key, rec *judge.InstanceRecord, c *statev1.Step, read positionReadStatus) Result {
 	o := c.GetObservation()
 	res, repeated := s.answerRepeatedObservation(key, rec, c, s.stepBody(c))
@@ -73,7 +73,7 @@ func (s *Shard) applyAlreadyRead(key Key, rec *judge.InstanceRecord, c *statev1.
 		return res
 	}
 	if rec == nil && (read == positionMaybeErased || s.highWaterMarks.find(key.Namespace, groupOf(key), positionOf(dedupePosition(o), "", 0)) != nil) {
-		s.extendErasureIfGone(c.GetKey()) // the log has the record of an erased instance again
+		s.extendErasureIfGone(c.GetKey()) // this log entry may name an erased instance again, and so must be cut from the log
 	}
 	switch {
 	case read == positionMaybeErased && o.GetReading() != nil:
@@ -89,10 +89,10 @@ func (s *Shard) applyAlreadyRead(key Key, rec *judge.InstanceRecord, c *statev1.
 	return Result{Value: s.noStepAnswer(key, rec, judge.EffectAlreadyRead)}
 }
 
-// applyUnread applies an observation with a new position, or with none, and then moves the position of its source. It answers a retry,
-// drops a record that is too late, and passes any other to applyNewObservation.
+// applyUnread applies an observation with a new position, or with none, and then stores that position as the last one read. It answers a
+// retry, drops a source's record that is too late to be judged, and has any other held or judged (applyNewObservation).
 func (s *Shard) applyUnread(key Key, rec *judge.InstanceRecord, c *statev1.Step) Result {
-	if rec.Instance() == nil && judge.IsBackfillOnly(c) { // to store its position would block an adoption at the same position
+	if rec.Instance() == nil && judge.IsBackfillOnly(c) { // store no position, or an adoption at the same position would count as read
 		return Result{Value: s.noStepAnswer(key, rec, judge.EffectSkipped)}
 	}
 	o, body := c.GetObservation(), s.stepBody(c)
@@ -128,7 +128,8 @@ func (s *Shard) applyUnread(key Key, rec *judge.InstanceRecord, c *statev1.Step)
 }
 
 // applyNewObservation applies an observation that the shard has not seen. It refuses it, holds it, or has it judged and then releases the
-// held steps that have waited for it. overtaken is set if its source has gone beyond its position. The caller moves the position.
+// held steps that have waited for it. overtaken is set if a later position of its source was read before it. It is the caller that stores
+// the position as read.
 func (s *Shard) applyNewObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body, overtaken bool) Result {
 	o, id := c.GetObservation(), c.GetRequestId()
 	if !positionProvesNew(rec, o.GetPosition()) && s.mayHaveForgottenID(key, rec, id) {
@@ -137,7 +138,7 @@ func (s *Shard) applyNewObservation(key Key, rec *judge.InstanceRecord, c *state
 	if res, waits := s.outboxRowWaiter().holdOrRefuse(key, rec, c); waits {
 		return res
 	}
-	if rec.Instance() == nil { // the gate may have adopted it
+	if rec.Instance() == nil { // an earlier held row of an outbox may have adopted the instance just now
 		rec = s.loadRecord(key)
 	}
 	in := rec.Instance()
@@ -177,7 +178,8 @@ func (s *Shard) applyNewObservation(key Key, rec *judge.InstanceRecord, c *state
 }
 
 // answerRepeatedObservation answers an observation whose request id the identifier knows: with the first response, or with a refusal if the
-// request differs. repeated is false for any other, and for a row that takes a step again whose commit was lost. rec may be nil.
+// request differs. repeated is false for an unknown id, and for a row of an outbox that takes a step again after a failover of the database
+// has lost the step's first commit. rec may be nil.
 func (s *Shard) answerRepeatedObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, repeated bool) {
 	if res, repeated = s.respondToHeldRetry(key, rec, c, body); repeated || rec == nil || c.GetRequestId() == "" {
 		return res, repeated
@@ -201,7 +203,8 @@ func (s *Shard) answerRepeatedObservation(key Key, rec *judge.InstanceRecord, c 
 }
 
 // refuseObservationOutsideScope returns an error if the caller may not write the specification that an observation names, or that of its
-// identifier. Like a beginning, an observation may use the identifier of any deleted instance. rec may be nil.
+// identifier. Like a request to begin an instance, an observation that can begin one may use the identifier of a deleted instance of any
+// specification. rec may be nil.
 func refuseObservationOutsideScope(key Key, rec *judge.InstanceRecord, c *statev1.Step) *Error {
 	o := c.GetObservation()
 	if o.GetSpec() != "" {
@@ -215,7 +218,8 @@ func refuseObservationOutsideScope(key Key, rec *judge.InstanceRecord, c *statev
 	return refuseOutsideScope(rec, c.GetSpecs())
 }
 
-// effectOf returns the effect in the response to a request for a step, and 0 if the request was refused.
+// effectOf returns what an observation did according to its response, such as begin an instance or nothing. It returns 0 for an ordinary
+// step, and for a refusal.
 func effectOf(res Result) judge.ObservationEffect {
 	if answer, ok := res.Value.(*StepResult); ok {
 		return judge.ObservationEffect(answer.Effect)
@@ -223,9 +227,9 @@ func effectOf(res Result) judge.ObservationEffect {
 	return 0
 }
 
-// observe does what an observation means for its identifier as that is now. Without an instance, it begins or adopts one, or else skips or
-// holds the record. With an instance, it deletes that or takes the step through the pipeline. A held observation comes here when its hold
-// ends. rec may be nil.
+// observe carries out an observation that is new and need not wait for causes. If its identifier has no instance, it begins or adopts one,
+// or else skips or holds the observation. If it has one, it deletes the instance or judges and stores the step, as the observation says. A
+// held observation comes here when its hold ends. rec may be nil.
 func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
 	o, in := c.GetObservation(), rec.Instance()
 	s.missingSteps().updateSkippedEntries(rec, c)
@@ -239,7 +243,7 @@ func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req
 	case in == nil:
 		return s.skipOrHold(key, rec, c, req)
 	case o.GetMode() == statev1.Observation_MODE_FORGET:
-		if s.machine.Level >= feature.EventTime { // what was due by then may still wait for a watermark
+		if s.machine.Level >= feature.EventTime { // report deadlines from before the deletion that still wait for a watermark
 			s.fireDeadlines(rec, cmp.Or(req.EventTime, req.Arrived))
 		}
 		s.judge.WithdrawPurge(rec, o.GetReading(), &req)
@@ -256,8 +260,8 @@ func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req
 	return p.take(&req)
 }
 
-// beginObserved begins or adopts the unknown instance of an observation, and judges the step that the record means after that, if any. A
-// record that shows no state to adopt the instance in is skipped or held. rec is the identifier's tombstone, or nil.
+// beginObserved begins or adopts the unknown instance of an observation, and judges the step that the source's record means after that, if
+// any. An observation that shows no state to adopt the instance in is skipped or held. rec is the identifier's tombstone, or nil.
 func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
 	o := c.GetObservation()
 	if err := s.refuseErased(c.GetKey(), req.ID); err != nil {
@@ -326,12 +330,12 @@ func mayBegin(o *statev1.Observation) bool {
 }
 
 // storeNoStep applies an observation that adds nothing to a history, and returns the response with the given effect. It remembers the
-// request id if that is needed, and deletes the instance if the effect is judge.EffectForgotten. rec may be nil.
+// request id if a retry or a later step may need it, and deletes the instance if the effect is judge.EffectForgotten. rec may be nil.
 func (s *Shard) storeNoStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest, effect judge.ObservationEffect) Result {
 	res := s.noStepAnswer(key, rec, effect)
-	// Rows that change often without changing their state would fill their windows, and a position recognises a retry as well as
-	// a UUIDv7 does. But any other id may be that of an event, which its producer may write again at a later position. And steps
-	// that follow from this one need the id.
+	// Remember the request id only where it is needed. Rows that change often without changing their state would fill their request
+	// windows, and if the id is a UUIDv7, the position recognises a retry just as well. But any other id may be that of an event, which its
+	// producer may write again at a later position. And steps that name this request as their cause need the id.
 	_, timed := requests.TimeOf(req.ID)
 	remember := req.ID != "" && (!timed || c.GetObservation().GetPosition() == nil || effect == judge.EffectForgotten || len(c.GetAfter()) > 0 || s.heldStepsOf(key) != nil)
 	if remember || effect == judge.EffectForgotten {
@@ -353,8 +357,8 @@ func (s *Shard) storeNoStep(key Key, rec *judge.InstanceRecord, c *statev1.Step,
 	return Result{Value: res}
 }
 
-// makeAdoptionFinal keeps any later beginning from replacing the adoption of an instance. It is called when a late step could not get its
-// rank: without that step, a replay from the beginning would make the others look wrong.
+// makeAdoptionFinal keeps the true beginning of an adopted instance, should it still arrive, from replacing the adoption. It is called when
+// a late step could not get its rank: without that step, a replay from the beginning would make the other steps look wrong.
 func (s *Shard) makeAdoptionFinal(rec *judge.InstanceRecord) {
 	if first := rec.Live.GuessedAdoption(); first != nil {
 		st := *first
@@ -364,19 +368,20 @@ func (s *Shard) makeAdoptionFinal(rec *judge.InstanceRecord) {
 	}
 }
 
-// awaitingBeginning returns c, or a copy that waits for the beginning of its instance. It returns the copy if the step happened before the
-// instance was adopted, needs the true beginning to get its rank, and the shard can hold it. rec may be nil.
+// awaitingBeginning returns the step c, or a copy that names the beginning of its instance as its cause, and so will be held. It returns
+// the copy if the step happened before the instance was adopted, needs the true beginning to get its rank, and the shard can hold it. rec
+// may be nil.
 func (s *Shard) awaitingBeginning(rec *judge.InstanceRecord, c *statev1.Step) *statev1.Step {
 	if followsUnknownSteps(c) || !s.lacksBeginning(rec, c) || !s.hasSpareHolds(rec.Key) {
 		return c
 	}
-	held := proto.CloneOf(c) // the decoder uses the memory of c again
+	held := proto.CloneOf(c) // the decoder of log entries reuses the memory of c
 	held.After = []string{spec.Initialisation}
 	return held
 }
 
-// lacksBeginning reports whether a step happened before the adoption of its instance, and can get its rank only once a beginning has
-// replaced that adoption. rec may be nil.
+// lacksBeginning reports whether a step happened before the adoption of its instance, and can get its rank only once the instance's true
+// first step has arrived and replaced that adoption. rec may be nil.
 func (s *Shard) lacksBeginning(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	in := rec.Instance()
 	first := in.GuessedAdoption()
@@ -388,8 +393,10 @@ func (s *Shard) lacksBeginning(rec *judge.InstanceRecord, c *statev1.Step) bool 
 	if !req.HasFlag(judge.Movable) || !s.judge.ReordersSteps(version, in) || !req.Precedes(first) || len(judge.WithoutID(c.GetAfter(), spec.Initialisation)) > 0 {
 		return false
 	}
-	oneSource := req.HasFlag(judge.FromSource) && first.HasFlag(judge.FromSource) && req.Source == first.Source // the beginning would have come before both
-	onlyByArrival := req.Source != 0 && req.Database == 0 && !req.HasFlag(judge.HasVersion)                     // a hold would lose its order within its source
+	// If the step and the adoption have one source, waiting is useless: the beginning would have arrived before both.
+	oneSource := req.HasFlag(judge.FromSource) && first.HasFlag(judge.FromSource) && req.Source == first.Source
+	// If only the order of arrival gives the step's order within its source, a hold would lose that order.
+	onlyByArrival := req.Source != 0 && req.Database == 0 && !req.HasFlag(judge.HasVersion)
 	if oneSource || onlyByArrival {
 		return false
 	}
@@ -398,8 +405,8 @@ func (s *Shard) lacksBeginning(rec *judge.InstanceRecord, c *statev1.Step) bool 
 	return replaceable && !version.ImpliesBeginning(c) && version.SameEventStepOf(in, &next) == 0 && !s.mayFollowAdoption(rec, version, c, &req)
 }
 
-// mayFollowAdoption reports whether only the clocks put a request before the adoption of its instance: the tolerance covers the
-// difference, and the step is allowed right after the adoption, or now.
+// mayFollowAdoption reports whether a step whose time is before the adoption of its instance may in truth have come after it: the tolerance
+// for clocks covers the difference, and the specification allows the step right after the adoption, or in the present state.
 func (s *Shard) mayFollowAdoption(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step, req *judge.StepRequest) bool {
 	first, next := rec.Live.GuessedAdoption(), judge.Step{Time: s.machine.Now, StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}
 	if first == nil || !req.Precedes(first) {
@@ -419,9 +426,9 @@ func (s *Shard) mayFollowAdoption(rec *judge.InstanceRecord, version *judge.Spec
 	})
 }
 
-// applyLateSteplessData deals with the data of a record that is no step, and happened before the latest step. No replay can give such a
-// record a rank. So if it changes values that rules read as previous ones, its fields become unknown, the findings that it could explain
-// are withdrawn, and it counts as not checked.
+// applyLateSteplessData handles the data of a source's record that is no step, and that happened before the latest step of its instance. No
+// replay can give such a record a rank. So if it changes fields whose previous values a rule reads, these fields become unknown, the
+// findings that it could explain are withdrawn, and it counts as not checked.
 func (s *Shard) applyLateSteplessData(version *judge.SpecVersionState, rec *judge.InstanceRecord, c *statev1.Step, req *judge.StepRequest) {
 	in := rec.Live
 	if req.Data == "" || !version.RuleSet.Follows() {
@@ -436,7 +443,7 @@ func (s *Shard) applyLateSteplessData(version *judge.SpecVersionState, rec *judg
 	in.BlockReplay()
 	if version.MayHaveBroken(in) {
 		entries := in.Missing
-		late.Actions = []string{spec.Unknown} // the record explains no transition, and no total
+		late.Actions = []string{spec.Unknown} // as a stand-in for the source's record, this missing step excuses no transition or total
 		in.Missing = append(slices.Clip(entries), late)
 		judge.FaultExcuser{Judge: &s.judge, Version: version, Key: rec.Key, In: in}.WithdrawSteps(rec, late)
 		in.Missing = entries

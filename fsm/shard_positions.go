@@ -17,22 +17,24 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Sources are read twice: after a crash, from a backup, or by mistake. So an identifier keeps the last position of each source, and drops
-// what is not after it. Identifiers are forgotten in the end. Their global positions then pass into high-water marks (high_water_marks.go),
-// which count for the identifiers that have no position of their own. See "Positions" in doc.go.
+// A source may be read twice: after a crash, from a backup, or by mistake. So an identifier keeps the last position of each source, and
+// drops the source's records up to it. When the identifier's tombstone expires, its global positions pass into high-water marks
+// (high_water_marks.go), which count for the identifiers that have no position of their own. See "Positions" in doc.go.
 
-// MaxSources bounds the sources of which an identifier keeps positions.
+// MaxSources is the most sources for which one identifier remembers the last position read. A step from a further source is refused, unless
+// one of those positions can be forgotten.
 const MaxSources = 32
 
 // positionReadStatus says whether the record at a position of a source has been read before.
 type positionReadStatus uint8
 
 const (
-	// positionUnread: the record is new. positionRead: the identifier's own position, or the high-water mark for all, has passed it.
+	// positionUnread: the source's record is new. positionRead: it was read, as the identifier's own last position in that source shows, or
+	// the source's high-water mark for all identifiers.
 	positionUnread positionReadStatus = iota
 	positionRead
-	// positionMaybeErased: the position was read for an identifier that has lost it early, as in an erasure. Only the group of that
-	// identifier is known, so it may be another one than the record's.
+	// positionMaybeErased: the source's record may be about an erased instance. Its position was read for an identifier whose positions
+	// were removed early, as in an erasure. The shard knows only the group into which that identifier hashes, so it may be another one.
 	positionMaybeErased
 )
 
@@ -68,14 +70,14 @@ func (s *Shard) lookUpPosition(key Key, rec *judge.InstanceRecord, o *statev1.Ob
 	return last, positionUnread
 }
 
-// isReingestedAnew reports whether a step with the source info r belongs to a re-ingest that judges its identifier anew, so that what was
-// read before does not count. rec may be nil.
+// isReingestedAnew reports whether a step belongs to a re-ingest that judges its identifier anew, so that what was read before does not
+// count. r is what the step says about how its source was read. rec may be nil.
 func isReingestedAnew(rec *judge.InstanceRecord, r *typesv1.Reading) bool {
 	return r.GetAgain() != 0 && (rec == nil || rec.Live == nil && rec.Positions == nil || rec.Positions.BeganAnewWith(r))
 }
 
-// isReingestedFromBeginning reports whether the re-ingest of a step has just replaced the instance, or has given it its beginning. The
-// records of such an instance are not those of an erased one. rec may be nil.
+// isReingestedFromBeginning reports whether the re-ingest that r describes has just replaced the instance of rec, or has begun it anew
+// without an adoption. The source's records about such an instance are not those of an erased one. rec may be nil.
 func isReingestedFromBeginning(rec *judge.InstanceRecord, r *typesv1.Reading) bool {
 	if rec == nil || rec.Incarnation == 0 || !isReingestedAnew(rec, r) {
 		return false
@@ -83,21 +85,21 @@ func isReingestedFromBeginning(rec *judge.InstanceRecord, r *typesv1.Reading) bo
 	return rec.Live == nil || !rec.Live.Adopted
 }
 
-// positionProvesNew reports whether an unread position shows that its request is new, however old the request id is. It does if the
-// position is global, or if the identifier still has a position of that source. rec and p may be nil.
+// positionProvesNew reports whether a position that was not read before shows that its request is no retry, however old the request id is.
+// It does if the position is global, or if the identifier still has a position of that source. rec and p may be nil.
 func positionProvesNew(rec *judge.InstanceRecord, p *typesv1.Position) bool {
 	return p.GetGlobal() || p != nil && rec != nil && rec.Positions.Index(p.GetSource()) >= 0
 }
 
-// effectIfHadElsewhere checks a step of a re-ingest that has a new position, if the re-ingest has left its identifier as it was. The
-// identifier may have that step from another source, such as a renamed file. The result is judge.EffectAlreadyRead if it has,
+// effectIfHadElsewhere checks whether an instance that a re-ingest has not replaced already has a step which the re-ingest brings at a new
+// position. It may have it from another source, such as a renamed file. The result is judge.EffectAlreadyRead if it has the step,
 // judge.EffectOutOfOrder if it may have, and 0 for any other step. r may be nil.
 func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (effect judge.ObservationEffect) {
 	o, at := c.GetObservation(), c.GetEventTime()
 	if r == nil || o.GetReading().GetAgain() == 0 || o.GetPosition() == nil || r.Positions.BeganAnewWith(o.GetReading()) {
 		return 0
 	}
-	var until int64 // later steps are of this source
+	var until int64 // when another source was last read; the steps that were stored later are of this step's source
 	for _, p := range r.Positions.All() {
 		if p.Source != o.GetPosition().GetSource() {
 			until = max(until, p.Time)
@@ -118,7 +120,7 @@ func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (effect judg
 			if at != 0 && (seq == 1 || st.Data == judge.InputOf(c).Data) {
 				return judge.EffectAlreadyRead
 			}
-			effect = judge.EffectOutOfOrder // it may be a copy, or another event
+			effect = judge.EffectOutOfOrder // the step may be a copy of the stored one, or another event
 		}
 	}
 	if !h.Has(1) && h.Len() > 0 && at <= h.At(h.First).EventTime {
@@ -128,7 +130,7 @@ func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (effect judg
 }
 
 // movePosition stores the position of a step as the last one that its identifier has read in that source. outcome says what became of the
-// step. checkSourceLimit must have accepted the position.
+// step. The caller must have checked that the identifier can keep a position of that source (checkSourceLimit).
 func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step, outcome judge.SourceRecordOutcome) {
 	s.editRecord(key, rec, func(rec *judge.InstanceRecord) {
 		o := c.GetObservation()
@@ -142,7 +144,8 @@ func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step
 			i = s.evictableSource(rec.Positions)
 		}
 		if i >= 0 {
-			if old[i].SourceSpecKey != next.SourceSpecKey { // the high-water mark that next may leave will not cover the old position
+			// A position of another source or specification is about to be forgotten, so keep it in a high-water mark.
+			if old[i].SourceSpecKey != next.SourceSpecKey {
 				s.highWaterMarks.absorb(key, groupOf(key), old[i:i+1], s.machine.Level)
 			}
 			if len(old) == 1 { // the usual case needs no new memory
@@ -155,7 +158,8 @@ func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step
 	})
 }
 
-// checkSourceLimit refuses a position of a new source if its identifier has MaxSources positions and needs them all. rec and p may be nil.
+// checkSourceLimit refuses the position p if it is of a new source, and its identifier keeps positions of as many sources as it may
+// (MaxSources) and can forget none of them. rec and p may be nil.
 func (s *Shard) checkSourceLimit(rec *judge.InstanceRecord, p *typesv1.Position) *Error {
 	if p == nil || rec == nil || len(rec.Positions.All()) < MaxSources || rec.Positions.Index(p.GetSource()) >= 0 || s.evictableSource(rec.Positions) >= 0 {
 		return nil
@@ -164,15 +168,16 @@ func (s *Shard) checkSourceLimit(rec *judge.InstanceRecord, p *typesv1.Position)
 		"position.source %q is one too many: the instance %q has had %d sources within the request window. Give a source the same name each time it is read", p.GetSource(), rec.Key.ID, MaxSources)
 }
 
-// evictableSource returns the index of the oldest position that an identifier can do without, or -1. That is a global position, which a
-// high-water mark can stand for, or one that is older than the request window.
+// evictableSource returns the index of the oldest position that an identifier can forget in favour of a new source, or -1. That is a global
+// position, which a high-water mark can stand for, or one older than the time for which the shard remembers request ids.
 func (s *Shard) evictableSource(ps *judge.SourcePositions) int {
 	return slices.IndexFunc(ps.List, func(p judge.SourcePosition) bool {
 		return p.Global || s.isOutsideWindow(recordstore.TombstoneExpiry{At: p.Time})
 	})
 }
 
-// editPosition lets edit change a copy of how the source was read, in position i of an identifier, and stores the record.
+// editPosition changes what the identifier's position at index i remembers of how its source was read, such as skipped ranges. It calls the
+// function edit on a copy of that, and stores the identifier's record.
 func (s *Shard) editPosition(rec *judge.InstanceRecord, i int, edit func(*statev1.ReadRecord)) {
 	s.editRecord(rec.Key, rec, func(rec *judge.InstanceRecord) {
 		list := slices.Clone(rec.Positions.List)
@@ -181,13 +186,15 @@ func (s *Shard) editPosition(rec *judge.InstanceRecord, i int, edit func(*statev
 	})
 }
 
-// positionOf converts a position of the API into the stored form, for records about a specification that were read at the given time.
+// positionOf converts a position of the API into the stored form. spec is the specification that the source's record is about, and time is
+// when it was read.
 func positionOf(p *typesv1.Position, spec string, time int64) judge.SourcePosition {
 	return judge.SourcePosition{SourceSpecKey: judge.SourceSpecKey{Source: p.GetSource(), Spec: spec}, Major: p.GetMajor(), Minor: p.GetMinor(), Global: p.GetGlobal(), Time: time}
 }
 
-// dedupePosition returns the position that decides whether a step is new, or nil if the step has none. For the first step of a record, that
-// is the position of the record itself, without the number of the mapping's entry that has matched.
+// dedupePosition returns the position that decides whether an observation is new, or nil if it has none. One record of a source may match
+// several entries of a mapping, and the position of each resulting step has the entry's number. For the record's first step, dedupePosition
+// clears that number, so that the record as a whole counts.
 func dedupePosition(o *statev1.Observation) *typesv1.Position {
 	p := o.GetPosition()
 	if p.GetMinor()&judge.EntryBits == 0 || !o.GetReading().GetFirst() {
@@ -203,11 +210,11 @@ func sameMapping(a, b string) bool {
 	return a == b
 }
 
-// A record that is late and cannot get its rank is dropped, and counted: judged in the present state, it would deviate falsely, or move its
-// instance back.
+// A source's record that is late and cannot get its rank is dropped, and counted as not checked. If it were judged in the instance's
+// present state, it would deviate falsely, or move the instance back to an earlier state.
 
-// latestEventTime returns the latest event time that an identifier has had from the mapping of a source, or in its latest step. It is 0 if
-// there is none. r may be nil.
+// latestEventTime returns the latest event time that the identifier of r has seen: in its latest step, or in a record of any source with
+// the same mapping as the given source. It is 0 if there is none. r may be nil.
 func latestEventTime(r *judge.InstanceRecord, source string) (at int64) {
 	if r == nil {
 		return 0
@@ -224,8 +231,9 @@ func latestEventTime(r *judge.InstanceRecord, source string) (at int64) {
 	return at
 }
 
-// isTooFarBehind reports whether the event time of a new record lies so far before those of its identifier that the record is out of order.
-// Its mapping sets the limits. Clocks differ, so a step that the specification allows may be further behind than one that it does not.
+// isTooFarBehind reports whether a source's new record has an event time so far before the latest one of its identifier that it is out of
+// order. The mapping sets how far that is. Clocks differ, so a step that the specification allows may be further behind than one that it
+// forbids.
 func (s *Shard) isTooFarBehind(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
 	if o.GetReading().GetSkewMillis() == 0 || o.GetPosition() == nil || c.GetEventTime() == 0 {
@@ -242,7 +250,7 @@ func (s *Shard) isTooFarBehind(rec *judge.InstanceRecord, c *statev1.Step) bool 
 		return false
 	case rec.Live == nil:
 		return true
-	case o.GetSpec() != "" && o.GetSpec() != rec.Spec.Name, // it is refused
+	case o.GetSpec() != "" && o.GetSpec() != rec.Spec.Name, // a step for another specification is refused later, and not dropped
 		rec.Live.Novelty(c) != rows.New:
 		return false
 	}
@@ -256,8 +264,8 @@ func (s *Shard) isTooFarBehind(rec *judge.InstanceRecord, c *statev1.Step) bool 
 	return !fits || behind >= o.GetReading().GetAllowedSkewMillis()
 }
 
-// fillsSkippedRange reports whether a record with a local position is new although its source has gone beyond that position, and can be
-// inserted as a late step. An example is version 3 of a row that arrives after the versions 2 and 4.
+// fillsSkippedRange reports whether a source's record with a local position is new although later positions were read, and can be inserted
+// as a late step. An example is version 3 of a row that arrives after the versions 2 and 4.
 func (s *Shard) fillsSkippedRange(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.Instance()
 	if in == nil || o.GetPosition().GetGlobal() || !s.judge.ReordersSteps(s.judge.Spec(in.Spec), in) {
@@ -269,7 +277,7 @@ func (s *Shard) fillsSkippedRange(rec *judge.InstanceRecord, c *statev1.Step) bo
 	if !known || !e.HasFlag(judge.Movable) {
 		return false
 	}
-	// next is the first major number after the record's own that was read.
+	// next will be the lowest major number of a position that was read, and that lies after this record's position.
 	major, minor := o.GetPosition().GetMajor(), o.GetPosition().GetMinor()
 	next := major + 1
 	if o.GetReading() != nil {
@@ -286,7 +294,8 @@ func (s *Shard) fillsSkippedRange(rec *judge.InstanceRecord, c *statev1.Step) bo
 			return false
 		}
 		hasNext = hasNext || st.Source == e.Source && st.Extra.GetMajor() == next
-		// Without source info there are no skipped ranges, and only the history tells whether the record was read.
+		// A sender that says nothing about how it reads its source (Reading) leaves no list of the numbers that it has passed over. Then
+		// only the history tells whether this position was read.
 		lower := st.Source == e.Source && st.Extra.GetMajor() < major
 		begins := seq == 1 && st.HasFlag(judge.Movable) && (st.Source != e.Source || st.HasFlag(judge.GuessedBeginning))
 		reaches = begins || lower && !st.HasFlag(judge.ArrivedLate)
@@ -294,13 +303,14 @@ func (s *Shard) fillsSkippedRange(rec *judge.InstanceRecord, c *statev1.Step) bo
 			break
 		}
 	}
-	// A record without an action that found the instance in its state has left no step, which this one would need after it.
+	// The source's next record has left no step if it had no action and found the instance in its state already. Without an action of its
+	// own, this late record needs that step after it, to lead back to that state.
 	return (reaches || o.GetReading() != nil) && (hasNext || c.GetAction() != "")
 }
 
-// recordIfInSkippedRange reports whether the position of a record lies in a range of numbers that its identifier has skipped. If so, the
-// number leaves the range with the record's last step, and so counts as read. If dropped is set, the position also counts the step as out
-// of order.
+// recordIfInSkippedRange reports whether the position of an observation has a number that its source has passed over for the identifier,
+// such as version 3 of a row after 2 and 4. If so, the number counts as read once the last step of the source's record has come. If dropped
+// is set, the identifier's position also counts the step as out of order.
 func (s *Shard) recordIfInSkippedRange(rec *judge.InstanceRecord, o *statev1.Observation, dropped bool) bool {
 	if rec == nil || o.GetReading() == nil {
 		return false
@@ -324,8 +334,8 @@ func (s *Shard) recordIfInSkippedRange(rec *judge.InstanceRecord, o *statev1.Obs
 	return true
 }
 
-// removeFromSkipped takes a major number out of the skipped range at index i, which may split it. skippedRanges has the first and the last
-// number of each range, and is changed in place.
+// removeFromSkipped takes a major number out of the ranges of positions that a source has passed over. skippedRanges has the first and the
+// last number of each range, and is changed in place. The range with the number begins at index i, and may be split in two.
 func removeFromSkipped(skippedRanges []uint64, i int, major uint64) []uint64 {
 	var rest []uint64
 	if skippedRanges[i] < major {
@@ -337,8 +347,9 @@ func removeFromSkipped(skippedRanges []uint64, i int, major uint64) []uint64 {
 	return judge.LastSkippedRanges(slices.Replace(skippedRanges, i, i+2, rest...))
 }
 
-// recordIfContradicts reports whether the instance has read the local position of a step with another record. If so, the position counts
-// the step as out of order, and the caller must drop it. It reports false wherever the first record may have left no step in the history.
+// recordIfContradicts reports whether a source has given the local position of a step to a different record before, as when two changes of
+// a row have one version. If so, the identifier's position counts the step as out of order, and the caller must drop the step. It reports
+// false wherever the earlier record may have left no step in the history to compare with.
 func (s *Shard) recordIfContradicts(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.Instance()
 	r, major := o.GetReading(), o.GetPosition().GetMajor()
@@ -355,14 +366,15 @@ func (s *Shard) recordIfContradicts(rec *judge.InstanceRecord, c *statev1.Step) 
 	}
 	at, oldest := c.GetEventTime(), h.At(h.First)
 	timed := at != 0 && !r.GetSourceTime()
-	// The first record must have come while the instance was there. A position whose first is 0 may predate feature.Readings.
+	// The earlier record with this position must have come while the instance was there. If the number of the identifier's first position
+	// is 0, it may be unknown: before feature.Readings it was not stored.
 	isLast := major == own.Major && (own.Time > oldest.Time || own.Time == oldest.Time && h.Has(1))
 	isEarlier := own.Read.GetFirst() > 0 && h.Has(1) && timed && oldest.EventTime != 0 && at > oldest.EventTime
 	if !isLast && !isEarlier {
 		return false
 	}
 	for seq := in.Seq; h.Has(seq); seq-- {
-		// A record without an action is no step if its instance has the state already.
+		// A source's record without an action leaves no step if its instance has the state already, so a step at any time may match it.
 		if (!timed || c.GetAction() == "" || h.At(seq).EventTime == at) && in.StepMatches(seq, c) {
 			return false
 		}
@@ -371,8 +383,8 @@ func (s *Shard) recordIfContradicts(rec *judge.InstanceRecord, c *statev1.Step) 
 	return true
 }
 
-// dropObservation counts an observation that is not judged, and returns the response with the effect why. One that is out of order also
-// becomes a missing step of its instance. rec may be nil.
+// dropObservation counts an observation that is not judged, and returns the response. The parameter why is the reason, which the response
+// gives as its effect. An observation that is out of order also becomes a missing step of its instance. rec may be nil.
 func (s *Shard) dropObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.ObservationEffect) Result {
 	s.countDropped(key, rec, c, why)
 	if why == judge.EffectOutOfOrder && rec.Instance() != nil {
@@ -381,8 +393,8 @@ func (s *Shard) dropObservation(key Key, rec *judge.InstanceRecord, c *statev1.S
 	return Result{Value: s.noStepAnswer(key, rec, why)}
 }
 
-// countDropped counts a step as not checked, for the reason why. If the shard counts the outcome of every request, it only tells the
-// requestOutcomeCounter the reason, so that the request counts once. rec may be nil.
+// countDropped counts a step that is not judged as not checked. The parameter why is the reason. If the shard counts what became of every
+// request anyway, it only sets the reason for that count, so that the request counts once. rec may be nil.
 func (s *Shard) countDropped(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.ObservationEffect) {
 	outcome := ledger.Outcome(why)
 	if s.outcomes.active() {
