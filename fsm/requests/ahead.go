@@ -8,19 +8,21 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// MaxAhead is the number of forgotten ids from fast clocks that a window knows one by one.
+// MaxAhead is the most ids from clients with fast clocks that a window still recognises, by their hashes, after it has forgotten their
+// requests. Beyond that, it gives up the earliest of them, and all unknown ids up to the time in that id are refused.
 const MaxAhead = 4096
 
-// Ahead is a forgotten request whose id carries a time later than that of the log when the request was applied: the
-// clock of its client was fast.
+// Ahead is a request from a client with a fast clock that a window has forgotten. The time in its id (UUIDv7) was later than that of the
+// Raft log when the request was applied.
 //
-// Such an id must not raise EvictedThrough: the window would then refuse the new requests of all clients whose clocks
-// are right. But a late repetition of the request looks like a new request of such a client. So the window knows these
-// ids one by one, until the requests that it forgets are later than the time in the id.
+// Unknown ids up to the newest time in a forgotten id are refused (Window.EvictedThrough). An id from a fast clock must not raise that
+// time, or the new requests of all clients whose clocks are right would be refused. But a late retry of the request looks like a new
+// request of such a client. So the window keeps a hash of each such id, until it forgets a request that was applied after the time in the
+// id.
 type Ahead struct {
 	// Time is the time in the id, in Unix milliseconds.
 	Time int64
-	// Hash is the hash of the id.
+	// Hash is the hash of the request id, by which a late retry is recognised.
 	Hash uint64
 }
 
@@ -28,14 +30,17 @@ func compareAhead(a, b Ahead) int {
 	return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Hash, b.Hash))
 }
 
-// Ahead returns the forgotten requests from fast clocks, ordered by time and hash. The caller must not change them.
+// Ahead returns the time and hash of each forgotten request id that came from a client with a fast clock, ordered by time and hash. The
+// caller must not change them.
 func (w *Window) Ahead() []Ahead { return w.ahead }
 
-// SetAhead restores what Ahead returned.
+// SetAhead sets the window's list of forgotten request ids from clients with fast clocks, when the window is loaded from its stored form.
+// The list must be ordered by time and hash.
 func (w *Window) SetAhead(list []Ahead) { w.ahead = list }
 
-// forget notes that the window no longer holds e, its oldest request. With fair set, only a time that had passed when
-// e was applied counts as the time of a forgotten request.
+// forget records that the window is dropping e, its oldest request, so that a late retry of it is refused and not applied again. Usually
+// all unknown ids up to the time in e's id are refused from then on. But if fair is set and that time was in the future when e was applied,
+// the window keeps a hash of this one id instead, so that a fast clock does not lock out other clients.
 func (w *Window) forget(e *Request, fair bool) {
 	applied := e.At / int64(time.Millisecond)
 	if ms, ok := TimeOf(e.ID); ok {
@@ -55,7 +60,8 @@ func (w *Window) forget(e *Request, fair bool) {
 	}
 }
 
-// addAhead keeps the list in order. Readers of older values of the window do not see the change.
+// addAhead inserts a into the window's sorted list of forgotten ids from clients with fast clocks. Readers of earlier copies of the window
+// do not see the change.
 func (w *Window) addAhead(a Ahead) {
 	if n := len(w.ahead); n == 0 || compareAhead(w.ahead[n-1], a) < 0 {
 		w.ahead = append(w.ahead, a)
@@ -66,8 +72,8 @@ func (w *Window) addAhead(a Ahead) {
 	}
 }
 
-// MayHaveForgotten reports whether a request with this id, which the window does not hold and which carries the time
-// ms, may have been applied and forgotten.
+// MayHaveForgotten reports whether a request that the window does not hold may have been applied and forgotten since. ms is the time in its
+// id, in Unix milliseconds.
 func (w *Window) MayHaveForgotten(id string, ms int64) bool {
 	if ms <= w.EvictedThrough {
 		return true

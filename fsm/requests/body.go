@@ -6,14 +6,15 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Body has hashes of the contents of a request. They distinguish a repetition from another request with the same id.
+// Body has hashes of the contents of a request. They distinguish a retry from another request with the same id.
 type Body struct {
 	Hash uint64
-	// Timed is the hash that includes the time of the event. Entries of early feature levels store this hash.
+	// Timed is the hash of the request's contents including its event time. Windows stored this hash below feature.Causes, when a retry had
+	// to repeat the event time too.
 	Timed uint64
 }
 
-// Is reports whether stored, the hash of an earlier request, belongs to the same body.
+// Is reports whether a request with this body repeats an earlier one. stored is the hash that the window has kept of the earlier request.
 func (b Body) Is(stored uint64) bool { return stored == b.Hash || stored == b.Timed }
 
 // HashOf returns the hash of the fields of a request. It includes the lengths, so that bytes cannot move between

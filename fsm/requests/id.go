@@ -6,10 +6,10 @@ import (
 	"github.com/google/uuid"
 )
 
-// TimeOf returns the Unix milliseconds in a UUIDv7. It returns false for any other id.
+// TimeOf returns the time at which a request id was made, in Unix milliseconds, if the id is a UUIDv7. It returns false for any other id.
 func TimeOf(id string) (int64, bool) {
 	var u uuid.UUID
-	if !ParseUUID((*[16]byte)(&u), id) { // then it may still be one in another form
+	if !ParseUUID((*[16]byte)(&u), id) { // it may still be a UUID in another notation, such as upper case
 		if len(id) < 32 || len(id) > 45 {
 			return 0, false
 		}
@@ -24,7 +24,8 @@ func TimeOf(id string) (int64, bool) {
 	return int64(binary.BigEndian.Uint64(u[:8]) >> 16), true
 }
 
-// ParseUUID sets id to the bytes of a UUID, and reports whether s is exactly the text that AppendUUID appends for id.
+// ParseUUID sets id to the bytes of the UUID s, and reports whether s has the canonical form: 36 characters, with hyphens and lower-case
+// digits. Only then does AppendUUID give back the same text.
 func ParseUUID(id *[16]byte, s string) bool {
 	if len(s) != 36 || s[8] != '-' || s[13] != '-' || s[18] != '-' || s[23] != '-' {
 		return false

@@ -10,20 +10,26 @@ import (
 	"github.com/spexio/spex/fsm/internal/segments"
 )
 
-// The older requests of a window may lie in pieces. The window then keeps a fingerprint of each, so that Find reads a piece only for a
-// retry, or by chance: for one new id in 64, if the window is full. The methods of this file are for Spex's own use.
+// The older requests of a window may lie in segments, which are stored apart and read on demand (package fsm/internal/segments). The window
+// then keeps a fingerprint, a short hash, of each of their ids. So a look-up reads a segment only for a retry, or by chance: for one new id
+// in 64, if the window is full. The methods of this file are for Spex's own use.
 
-// fingerprintBytes is the size of a fingerprint. Fingerprints are stored.
+// fingerprintBytes is the size of the short hash that a window keeps of each request id in a stored segment, to avoid reading the segment
+// for a new id. These hashes are stored, so the size is part of the format.
 const fingerprintBytes = 2
 
 func appendFingerprint(b []byte, id string) []byte {
 	return binary.BigEndian.AppendUint16(b, uint16(xxhash.Sum64String(id)))
 }
 
-// List returns the requests. The caller must not change them.
+// List returns the window's requests, the oldest first, as a list that reads its stored segments on demand. The caller must not change
+// them.
 func (w *Window) List() *segments.List[Request] { return &w.entries }
 
-// Cut is segments.List.Cut, and also returns the fingerprints for Join. The rest cannot find requests.
+// Cut divides the window for storage: its older requests go into segments of length requests each, and at least keep of the newest, if
+// there are so many, stay in the result rest. It passes each new or changed segment to write, with its number, and leaves w as it is. e
+// says which segments there are, and fingerprints has a short hash of each request id in them; Join needs both. rest is only for storing,
+// and cannot look up ids.
 func (w *Window) Cut(length, keep int, write func(int, *chunks.List[Request])) (e segments.Extent, fingerprints string, rest Window) {
 	rest = Window{EvictedThrough: w.EvictedThrough, ahead: w.ahead}
 	e, rest.entries = w.entries.Cut(length, keep, write)
@@ -34,19 +40,21 @@ func (w *Window) Cut(length, keep int, write func(int, *chunks.List[Request])) (
 	return e, w.keptFingerprints() + string(added), rest
 }
 
-// Join is segments.List.Join. It reports whether the fingerprints fit the pieces.
+// Join undoes a Cut when a window is loaded: it puts the stored segments e before the requests of w, which calls read when it first needs
+// one. fingerprints has the short hashes of the request ids in the segments. Join reports whether there is exactly one for each.
 func (w *Window) Join(e segments.Extent, fingerprints string, read segments.ReadFunc[Request]) bool {
 	w.entries.Join(e, read)
 	w.fingerprints = fingerprints
 	return len(fingerprints) == fingerprintBytes*e.Elements
 }
 
-// keptFingerprints leaves out those of forgotten requests.
+// keptFingerprints returns the short hashes of the request ids in stored segments, without those of requests that the window has forgotten.
 func (w *Window) keptFingerprints() string {
 	return w.fingerprints[len(w.fingerprints)-fingerprintBytes*w.entries.Extent().Elements:]
 }
 
-// findInPieces returns the newest request with the id among those in pieces.
+// findInPieces returns the newest request with the id among those in the window's stored segments. It reads a segment only if the short
+// hash of an id in it matches.
 func (w *Window) findInPieces(id string) (newest Request, found bool) {
 	if w.fingerprints == "" {
 		return Request{}, false

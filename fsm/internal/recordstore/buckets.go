@@ -16,23 +16,24 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// IndexBucket describes the stored records that have one BucketKey, and that lists and timers therefore treat alike. For example, the
-// orders of version 3 that are in the state paid and can time out form one bucket. Its range of the index by last step begins with the
-// order that will time out first, so the timers read only that end, and a count of the paid orders reads nothing.
+// IndexBucket describes the stored records that have one BucketKey (specification version, state and flags), and that lists and timers
+// therefore treat alike. For example, the orders of version 3 that are in the state paid and can time out form one bucket. In the index by
+// the time of the last step, the bucket's range begins with the order that will time out first, so the timers read only that end. To count
+// the paid orders, a list reads nothing.
 //
 // Every stored record is in exactly one bucket. A bucket describes the store alone: a changed record stays in its old bucket until the next
-// checkpoint. It is immutable, apart from Floors.
+// checkpoint. A bucket is immutable, apart from its hints for the timers (Floors).
 type IndexBucket struct {
 	BucketKey
 	// number stands for the bucket in the keys of the indexes. Numbers begin at 1, belong to one replica, and are never used again.
 	number uint32
 	// Count is the number of the bucket's records in the slots that the shard owns.
 	Count int
-	// bySlot divides Count by slot, so that a split need not count. For each slot with records, in order, it has two varints: the distance
-	// from the slot before, and the count.
+	// bySlot has the number of the bucket's records in each slot, so that a split of the shard need not count them. For each slot with
+	// records, in order, it has two varints: the distance from the slot before, and the count.
 	bySlot string
-	// Floors has, for each kind of deadline, a time before which the bucket's index has nothing for the timers to find. A scan that begins
-	// there need not pass over the keys that were deleted.
+	// Floors has, for each kind of deadline, the time in the bucket's index at which the next scan for passed deadlines begins. The index
+	// has nothing for the timers to find before it, so the scan need not step over the deleted keys there.
 	Floors *[judge.DeadlineKinds]atomic.Int64
 }
 
@@ -44,19 +45,21 @@ func newBucket(key BucketKey, number uint32) *IndexBucket {
 	return c
 }
 
-// Index returns the bucket's range in one of the indexes. kind is UpdatedKind, DueKind or SampleKind.
+// Index returns the key prefix of the bucket's instances in one index. kind selects the index: by the time of the last step (UpdatedKind),
+// by deadline (DueKind), or by the hash for random samples (SampleKind).
 func (c *IndexBucket) Index(kind byte) TimeIndexPrefix {
 	return TimeIndexPrefix{kind, c.number, c.Spec.Namespace}
 }
 
-// lowerFloors makes the next scans for deadlines in the bucket begin no later than at a time.
+// lowerFloors makes the next scans of the bucket's indexes for passed deadlines begin no later than at the given time.
 func (c *IndexBucket) lowerFloors(to int64) {
 	for i := range c.Floors {
 		c.Floors[i].Store(min(c.Floors[i].Load(), to))
 	}
 }
 
-// recounted returns a copy of the bucket whose count in each slot has changed by changes[slot], and which counts only the given slots.
+// recounted returns a copy of the bucket with new counts of its records. changes has what to add to the count of each slot. Records outside
+// the parameter slots are left out of the counts.
 func (c *IndexBucket) recounted(changes map[uint16]int, slots machine.Slots) *IndexBucket {
 	next := &IndexBucket{BucketKey: c.BucketKey, number: c.number, Floors: c.Floors}
 	var b []byte
@@ -115,9 +118,10 @@ type BucketKey struct {
 	Unchecked judge.UncheckedReasons
 }
 
-// VersionIsDropped reports whether the shard has dropped the version of the specification that a bucket belongs to. The bucket stays until
-// the next checkpoint, but the cache overrides all its records, so a search has nothing to find there. A version without a definition
-// counts as dropped, since a later command that sets the mode of its model brings a dropped version back in that form.
+// VersionIsDropped reports whether the shard has dropped the version of the specification that a bucket belongs to. versions has the
+// shard's versions. Such a bucket stays until the next checkpoint, but all its records have changed in the cache, so lists and timers can
+// skip it. A version without a definition counts as dropped too: a late command that sets the mode of a dropped version's model brings the
+// version back in that form.
 func (c *BucketKey) VersionIsDropped(versions map[machine.SpecKey]*judge.SpecVersionState) bool {
 	version := versions[c.Spec]
 	return version == nil || version.Definition == nil
@@ -127,24 +131,27 @@ func (c *BucketKey) VersionIsDropped(versions map[machine.SpecKey]*judge.SpecVer
 type BucketFlags uint16
 
 const (
-	// IsLive is set for a record with an instance, and isTombstone for one without.
+	// IsLive is set for a bucket whose records have an instance, and isTombstone for a bucket of tombstones.
 	IsLive BucketFlags = 1 << iota
 	isTombstone
-	// IsOffModel is set for an instance that has taken a deviating step.
+	// IsOffModel is set for a bucket whose instances have taken a deviating step, one that their model lacks.
 	IsOffModel
-	// IsOverdue is set for an instance that is past a timeout or deadline (judge.Instance.Overdue).
+	// IsOverdue is set for a bucket whose instances have missed a timeout or deadline, and still wait for the step.
 	IsOverdue
-	// hasTimeout, HasRuleDeadline and hasPruneDeadline say which kinds of deadline an instance has, in the order of judge.DeadlineKind.
-	// Whether such a deadline is in force at present is up to judge.Judge.DeadlineApplies.
+	// hasTimeout, HasRuleDeadline and hasPruneDeadline say whether the instances of a bucket have a transition timeout, a deadline of a
+	// rule, and a time at which they are pruned. The bits are in the order of judge.DeadlineKind. Whether the shard acts on such a deadline
+	// in the instances' state is up to judge.Judge.DeadlineApplies.
 	hasTimeout
 	HasRuleDeadline
 	hasPruneDeadline
-	// IsCatchAll is set for a bucket with the instances of many states, which a shard makes once it has StoreLimits.Buckets buckets.
+	// IsCatchAll is set for a bucket that mixes the instances of many states. A shard makes such buckets once it has reached its limit on
+	// the number of buckets (StoreLimits.Buckets).
 	IsCatchAll
-	// HasFindings is set for an instance with findings.
+	// HasFindings is set for a bucket whose instances have findings, so that a list can select them without reading the others.
 	HasFindings
-	// HasUncheckedReasons says that BucketKey.Unchecked is filled in. An instance gets it when it is stored at feature.Accounts or later.
-	// An earlier release could not read such a bucket.
+	// HasUncheckedReasons is set for a bucket whose key says why its instances are not fully checked, if they are not
+	// (BucketKey.Unchecked). Every instance that is stored at feature.Accounts or later gets the flag. An earlier release could not read
+	// such a bucket.
 	HasUncheckedReasons
 )
 
@@ -154,16 +161,16 @@ func (f BucketFlags) Has(o BucketFlags) bool { return f&o != 0 }
 // FlagOfDeadline returns the flag of the buckets whose instances have a deadline of the given kind.
 func FlagOfDeadline(k judge.DeadlineKind) BucketFlags { return hasTimeout << k }
 
-// RecordIndexSummary has all that the indexes hold about a record, so that lists and timers can consider a changed record without unpacking it.
-// The number of its bucket is 0 until a WriteBack assigns it. Flags is 0 if the identifier has no record.
+// RecordIndexSummary has all that the indexes hold about a record, so that lists and timers can consider a changed record without unpacking
+// it. The number of its bucket is 0 until a checkpoint assigns one. Its flags are 0 if the identifier has no record.
 type RecordIndexSummary struct {
 	BucketKey
 	recordIndexFields
 	Incarnation, Seq uint64
 }
 
-// summarize returns the summary of a record with an instance of the given version, and a time before which the instance has no deadline.
-// level is the feature level.
+// summarize returns what the indexes are to hold about the record r, which must have an instance, and a time before which that instance has
+// no deadline. version is the instance's specification version, and level the feature level.
 func summarize(version *judge.SpecVersionState, r *judge.InstanceRecord, level uint32) (s RecordIndexSummary, soonest int64) {
 	in := r.Live
 	s = RecordIndexSummary{BucketKey{Spec: in.Spec, State: in.State, Flags: IsLive}, indexedFieldsOf(r, 0), in.Incarnation, in.Seq}
@@ -182,21 +189,22 @@ func summarize(version *judge.SpecVersionState, r *judge.InstanceRecord, level u
 	return s, soonest
 }
 
-// recordIndexFields has the values of a record that its keys in the indexes are made of. A checkpoint compares the old with the new ones to
-// find the keys that it must delete and add.
+// recordIndexFields has the values of a record that its keys in the indexes are made of. A checkpoint compares the values of the stored
+// record with those of the changed record, to find the index keys that it must delete and add.
 type recordIndexFields struct {
 	// bucket is the number of the record's bucket, or 0 if the store does not have the record.
 	bucket uint32
-	// Live is set for an instance. untimed is for a tombstone, and selects its queue (TombstoneExpiry.untimed).
+	// Live is set if the record has an instance. untimed is set for a tombstone that the shard must not forget early, as when it remembers
+	// a request id without a time. Such tombstones have their own range in the index of tombstones.
 	Live, untimed bool
-	// At is the time of an instance's last step, or the time from which a tombstone's age counts. Due is the earliest of the instance's
-	// deadlines that are no constant time after At, chiefly those of rules, or machine.NoDeadline.
+	// At is the time of an instance's last step, or the time from which a tombstone's age counts. CreatedAt is when the instance began. Due
+	// is its earliest deadline that cannot be computed from At, chiefly one of a rule, or machine.NoDeadline if it has none.
 	At, CreatedAt, Due int64
-	// Deviations lists the deviations of the instance.
+	// Deviations lists the deviations that the instance has. Each gives it a key in the index of that deviation's instances.
 	Deviations *statev1.Involvements
 }
 
-// indexedFieldsOf returns the values by which a record is indexed in the bucket with the given number.
+// indexedFieldsOf returns the values that the index keys of the record r are made of. bucket is the number of its bucket, or 0.
 func indexedFieldsOf(r *judge.InstanceRecord, bucket uint32) recordIndexFields {
 	in := r.Live
 	if in == nil {
@@ -216,7 +224,7 @@ func indexedFieldsOf(r *judge.InstanceRecord, bucket uint32) recordIndexFields {
 	return f
 }
 
-// expiry returns the entry of a tombstone in its expiry queue.
+// expiry returns the item by which a tombstone with these fields waits in a queue to be forgotten. key is its identifier.
 func (f *recordIndexFields) expiry(key machine.Key) TombstoneExpiry {
 	return TombstoneExpiry{untimed: f.untimed, At: f.At, Key: key}
 }

@@ -16,47 +16,53 @@ import (
 // indexes say. So no result depends on what is cached, and a step changes no index.
 //
 // For example, when an order is paid, Apply takes its record from Get, changes it, and passes it to Put. At the end of the log entry,
-// FinishLogEntry adds it to Changed, where a list of the paid orders finds it, although the indexes still say unpaid. The next checkpoint
-// writes the record and its index keys (WriteBack). Shrink may pack the record after any entry, but evict it only once it is written.
+// FinishLogEntry adds it to the changed records, where a list of the paid orders finds it, although the indexes still say unpaid. The next
+// checkpoint writes the record and its index keys (WriteBack). To save memory, the cache may pack the record after any log entry, but it
+// may evict the record only once it is written.
 type RecordCache struct {
 	StoreMetadata
 	Store kv.Store
-	// fail is called with the error of every read that has failed.
+	// fail is called with the error of every failed read of the store, so that the shard refuses everything from then on.
 	fail func(error)
-	// Entries has the identifiers that are in the cache.
+	// Entries has the cached record of each identifier that is in the cache, or the knowledge that the identifier has no record.
 	Entries map[machine.Key]*CacheEntry
 	RecordCodec
-	// Touched has the records that the current log entry has changed. Changed has those that the store lacks, as of the last log entry that
-	// has ended.
+	// Touched has the records that the log entry being applied has changed so far. Changed has the records that finished log entries have
+	// changed, and that no checkpoint has written yet.
 	Touched, Changed []*CacheEntry
-	// ChangedOrder has Changed in the order of the keys, for readers.
+	// ChangedOrder has the changed records sorted by identifier, so that a list by id need not look through all of them for each page.
 	ChangedOrder *sortedChangedRecords
-	// Opened has the open records, and Queued the packed, unchanged ones, which may be evicted. Both have the oldest first, and may still
-	// list a record that has ceased to be of that kind.
+	// Opened lists the open records, from which the cache picks some to pack when memory is short. Queued lists the packed, unchanged
+	// records, which it may evict. Both have the oldest first, and may still list a record that has ceased to be of that kind.
 	Opened, Queued []*CacheEntry
-	// evictedInLists is no less than the number of evicted entries that Opened and Queued still list.
+	// evictedInLists is an upper bound on the evicted records that linger in the cache's lists of records to pack (Opened) and to evict
+	// (Queued). When it gets large, those lists are cleaned.
 	evictedInLists int
-	// Limit bounds Size plus OpenSize, as far as changed records allow. Size is the memory of all entries if their records were packed,
-	// ChangedSize the part of the changed ones, and OpenSize what the open ones take in addition. All are estimates in bytes.
+	// Limit is the cache's memory budget, which Size plus OpenSize exceed only if changed records cannot be evicted. Size is the memory of
+	// all cached records if they were packed, ChangedSize the changed records' part of that, and OpenSize what the open records take in
+	// addition. All are estimates in bytes.
 	Limit, Size, ChangedSize, OpenSize int
 	// Count is the number of the shard's records, cached or not.
 	Count  int
 	Limits StoreLimits
-	// OpenLimit bounds OpenSize. newlyOpened counts the records that were opened since the last Shrink.
+	// OpenLimit is the most bytes that open records may take beyond their packed size. newlyOpened counts the records that were opened
+	// since the cache last shrank itself; the more there are, the more unused ones it tries to pack next time.
 	OpenLimit, newlyOpened int
 	// Now is the time of the current log entry.
 	Now int64
-	// expiryQueues has the queue of the timed tombstones, and then that of the untimed ones (TombstoneExpiry.untimed).
+	// expiryQueues has the tombstones that are next to be forgotten, in two queues: first those that the shard may forget early, and then
+	// the untimed ones, which it may not.
 	expiryQueues [2]tombstoneExpiryQueue
-	// Writes counts the write-backs that have finished. A reader that gave up the lock sees by it whether the store has moved on.
+	// Writes counts the finished writes of changed records to the store, and the splits of the shard. A reader that has read the store
+	// without the lock compares it before and after, to see whether the store has changed meanwhile.
 	Writes    uint64
 	Borrowing oversizedOpenRecords
 	// CutsLongRecords is set from feature.Pieces on, when long records are packed as a head and segments.
 	CutsLongRecords bool
 }
 
-// NewRecordCache returns an empty cache of limit bytes. It takes the store for empty until StoreMetadata.Load is called. fail is called
-// with the error of every read that fails.
+// NewRecordCache returns an empty cache in front of store, with a memory budget of limit bytes. It assumes that the store is empty until
+// the caller loads the store's metadata (StoreMetadata.Load). fail is called with the error of every read that fails.
 func NewRecordCache(store kv.Store, limit int, fail func(error)) *RecordCache {
 	rc := &RecordCache{Store: store, Limit: limit, OpenLimit: limit / 2, Limits: DefaultLimits, fail: fail, Entries: map[machine.Key]*CacheEntry{}, StoreMetadata: StoreMetadata{Slots: machine.AllSlots(), nextBucket: 1}}
 	rc.Names = &NameInterner{}
@@ -65,7 +71,8 @@ func NewRecordCache(store kv.Store, limit int, fail func(error)) *RecordCache {
 	return rc
 }
 
-// TakeSettingsFrom gives a cache the limits, the handler of failures and the loan of memory of the cache that it replaces.
+// TakeSettingsFrom prepares a new cache to replace the cache old, as when the shard loads a snapshot. It takes over the limits on memory
+// and work, the callback for failed reads, and the right to borrow memory from the node for oversized records.
 func (rc *RecordCache) TakeSettingsFrom(old *RecordCache) {
 	rc.Limit, rc.OpenLimit, rc.Limits, rc.fail = old.Limit, old.OpenLimit, old.Limits, old.fail
 	rc.CutsLongRecords = old.CutsLongRecords
@@ -76,43 +83,50 @@ func (rc *RecordCache) TakeSettingsFrom(old *RecordCache) {
 // Len returns the number of the shard's records: instances and tombstones, cached or not.
 func (rc *RecordCache) Len() int { return rc.Count }
 
-// CacheEntry is what the cache knows of one identifier. If Open is nil and Packed is empty, it knows that there is no record. If both are
-// set, they are the same record. An entry is never evicted while it is changed or open.
+// CacheEntry is what the cache knows of one identifier: its record in the open form (Open), the packed form (Packed), or both. With
+// neither, it knows that there is no record. A cache entry is never evicted while its record is changed or open.
 //
 // An open record takes a step at once. A packed one is a string, without pointers for the garbage collector to follow. Open records may
-// fill half of the cache. Beyond that, those that were not used lately are closed, which leaves only the packed form. The entry of an order
-// typically goes:
+// fill half of the cache. Beyond that, RecordCache.Shrink packs those that were not used lately, and frees their open form. The entry of an
+// order typically goes:
 //
 //	open --[step]-> open, changed --[Shrink]-> packed, changed --[checkpoint]-> packed --[Shrink]-> evicted
 type CacheEntry struct {
-	// SoonestDeadline is no later than any deadline of the instance. It and Summary are valid only while changed is set.
+	// SoonestDeadline is a time before which the instance has no deadline, so that timers can skip the record. It and Summary, which has
+	// what the indexes will hold about the record, are valid only while the record is changed.
 	SoonestDeadline int64
 	Summary         RecordIndexSummary
 	Key             machine.Key
 	Open            *judge.InstanceRecord
-	// Packed is the packed record or its head. It is empty while the open record is newer.
+	// Packed is the packed record, or the head of a long one. It is empty if there is no record, or if the record has changed since it was
+	// last packed.
 	Packed string
-	// stored says under which keys the indexes of the store have the record.
+	// stored has the values under which the store's indexes list the record at present, so that a checkpoint can delete those keys.
 	stored recordIndexFields
-	// segments is nil unless the record has had segments.
+	// segments tracks which segments of a long record the store has, and holds the unwritten ones. It is nil if the record never had any.
 	segments *CachedSegments
-	// size and openSize are the entry's shares of RecordCache.Size and RecordCache.OpenSize.
+	// size estimates the bytes of this cache entry with its record packed, and openSize the further bytes that it takes while the record is
+	// open. The cache sums both up to stay within its budget.
 	size, openSize int
-	// borrowed is the bytes that the open record has from the shard's loan (oversizedOpenRecords). size and openSize leave these out.
+	// borrowed is the bytes that the open record takes from a reserve of the node, because it is too large for the cache. It is 0 for most
+	// records. These bytes do not count against the cache's budget.
 	borrowed int
-	// changed is set while the store lacks a change of the record. changedAgain is set if the checkpoint under way lacks one too.
+	// changed is set while the store lacks a change of the record. changedAgain is set if the record has changed since the last checkpoint
+	// began, so that it stays changed when that checkpoint finishes.
 	changed, changedAgain bool
-	// ended is set if an instance of the identifier was removed since the store got the record. The next write then tells the store that an
-	// erasure must clear the older values from its files (kv.Pair.Removed).
+	// ended is set if an instance of the identifier was removed since the record was last written. The next write then flags the record's
+	// older values, so that an erasure clears them from the store's files too (kv.Pair.Removed).
 	ended bool
-	// finished is set if the last step has led into a terminal state. No more steps are expected, so the record is packed at once, and
-	// leaves the cache when the store has it.
+	// finished is set if the instance's last step has led into a terminal state, and the record is not large. No more steps are expected,
+	// so the record is packed at once, and leaves the cache when the store has it.
 	finished bool
-	// touched, opened and queued are set while the entry is in RecordCache.Touched, Opened and Queued, respectively.
+	// touched, opened and queued keep the cache from listing this entry twice. They are set while it is in the list of the records that the
+	// current log entry has changed, of the open records, and of the records to evict, respectively.
 	touched, opened, queued bool
-	// evicted is set once the cache has dropped the entry. RecordCache.Opened and Queued may still list it.
+	// evicted is set once the cache has dropped this entry, so that the cache's lists of records to pack and to evict can drop it later.
 	evicted bool
-	// mayClose is set when Shrink passes over the open record, and cleared by each use. If Shrink finds it set, it may close the record.
+	// mayClose is the second-chance flag of an open record. The cache sets it when it looks for records to pack, and each use clears it. If
+	// it is still set at the next look, the cache may pack the record and free its open form.
 	mayClose bool
 	// usedAt is the time of the last log entry that has used the record.
 	usedAt int64
@@ -120,11 +134,12 @@ type CacheEntry struct {
 
 func (c *CacheEntry) exists() bool { return c.Open != nil || c.Packed != "" }
 
-// Get returns the open record of an identifier, or nil if there is none. It is for Apply alone. A caller that changes the record must pass
-// it to Put, and must not change its specification.
+// Get returns the open record of an identifier, or nil if there is none. Only Apply may call it. A caller that changes the record must pass
+// it to Put, and must not change the record's specification version.
 func (rc *RecordCache) Get(key machine.Key) *judge.InstanceRecord { return rc.openEntry(key).Open }
 
-// openEntry returns the entry of an identifier, with its record open if it has one. It reads the store if necessary, and counts as a use.
+// openEntry returns the cache entry of an identifier, with its record open if it has one. It reads the store if necessary, and flags the
+// record as recently used, so that it stays open.
 func (rc *RecordCache) openEntry(key machine.Key) *CacheEntry {
 	c := rc.Entries[key]
 	if c == nil {
@@ -137,7 +152,7 @@ func (rc *RecordCache) openEntry(key machine.Key) *CacheEntry {
 	return c
 }
 
-// reopen unpacks the packed record of an entry.
+// reopen decodes the packed record of the cache entry c, so that the record is open and can take a step.
 func (rc *RecordCache) reopen(c *CacheEntry) {
 	r, err := rc.Unpack(c.Key, c.Packed, func() SegmentReader { return rc.cachingReader(c) })
 	rc.Must(err)
@@ -148,7 +163,7 @@ func (rc *RecordCache) reopen(c *CacheEntry) {
 	rc.updateSizes(c)
 }
 
-// setOpen makes r the open record of an entry, and lists the entry in Opened.
+// setOpen makes r the open record of the cache entry c, and adds c to the list of open records, which are packed when memory is short.
 func (rc *RecordCache) setOpen(c *CacheEntry, r *judge.InstanceRecord) {
 	if c.Open, r.CacheEntry = r, c; !c.opened {
 		c.opened, rc.Opened = true, append(rc.Opened, c)
@@ -156,7 +171,8 @@ func (rc *RecordCache) setOpen(c *CacheEntry, r *judge.InstanceRecord) {
 	}
 }
 
-// Fetch reads the records of identifiers that the cache lacks into the cache, in one read of the store. It is for Apply, and reorders keys.
+// Fetch loads the records of the given identifiers into the cache, in one read of the store. None of them may be cached yet. Only Apply may
+// call it. It reorders the slice keys.
 func (rc *RecordCache) Fetch(keys []machine.Key) {
 	slices.SortFunc(keys, machine.Key.Compare)
 	keys = slices.Compact(keys)
@@ -178,8 +194,8 @@ func (rc *RecordCache) Fetch(keys []machine.Key) {
 }
 
 // Peek returns the record of an identifier, or nil if there is none. It is for readers, and leaves the cache as it is. After a failed read
-// it returns nil, and fsm.Shard.Err is set. Steps and requests may lie in segments that are read on demand, so a caller that looks at them
-// must hold the lock meanwhile, and defer EndAtFailedRead.
+// it returns nil, and the shard has failed (fsm.Shard.Err). The record's steps and requests may lie in segments that are read on demand. So
+// a caller that looks at them must hold the lock meanwhile, and defer EndAtFailedRead, which recovers from the panic of a failed read.
 func (rc *RecordCache) Peek(key machine.Key) *judge.InstanceRecord {
 	c := rc.Entries[key]
 	if c == nil {
@@ -193,7 +209,9 @@ func (rc *RecordCache) Peek(key machine.Key) *judge.InstanceRecord {
 	return rc.RecordOf(c)
 }
 
-// RecordOf returns the record of an entry that a reader has found, or nil if there is none. The conditions of Peek apply.
+// RecordOf returns the record of the cache entry c to a reader, or nil if there is none or it cannot be decoded. It leaves the cache as it
+// is. A caller that looks at the record's steps or requests may cause reads of segments. It must hold the lock meanwhile, and defer
+// EndAtFailedRead, which recovers from the panic of a failed read.
 func (rc *RecordCache) RecordOf(c *CacheEntry) *judge.InstanceRecord {
 	if c.Open != nil && HasSegments(c.Open) {
 		return rc.readersCopy(c)
@@ -224,8 +242,9 @@ func (rc *RecordCache) Put(r *judge.InstanceRecord) (replaced machine.SpecKey, o
 	return replaced, ok
 }
 
-// PutFromSnapshot adds a record that was read from a snapshot. The identifier must have no record yet. version is the specification
-// version of its instance, and level the feature level. The record is packed at once, so the caller may reuse the memory of its lists.
+// PutFromSnapshot adds a record while the shard loads a snapshot of its state. The identifier must have no record yet. version is the
+// specification version of its instance, and level the feature level. The record is packed at once, so the caller may reuse the memory of
+// its history and request window.
 func (rc *RecordCache) PutFromSnapshot(r *judge.InstanceRecord, version *judge.SpecVersionState, level uint32) {
 	c := &CacheEntry{Key: r.Key, Open: r, changedAgain: true}
 	rc.Entries[r.Key] = c
@@ -235,8 +254,8 @@ func (rc *RecordCache) PutFromSnapshot(r *judge.InstanceRecord, version *judge.S
 	rc.close(c)
 }
 
-// SetEnded tells the cache that the instance of a record from Get has ended, although a new instance replaces it at once. The store needs
-// to know, so that an erasure clears the old instance from its files.
+// SetEnded tells the cache that the instance in r has ended, although a new instance replaces it at once and leaves no tombstone. The store
+// needs to know, so that an erasure clears the old instance from its files. r must be the cache's own record, as Get returns it.
 func (rc *RecordCache) SetEnded(r *judge.InstanceRecord) { r.CacheEntry.(*CacheEntry).ended = true }
 
 // Remove deletes the record of r's identifier without leaving a tombstone, and reports whether there was one.
@@ -251,11 +270,12 @@ func (rc *RecordCache) Remove(r *judge.InstanceRecord) bool {
 	return true
 }
 
-// touch records that the current log entry has changed an entry. If no instance is left, it tells the store how much space that frees.
+// touch records that the current log entry has changed the record of c. If that has no instance any more, touch also tells the store about
+// how many bytes on disk it can reclaim.
 func (rc *RecordCache) touch(c *CacheEntry) {
 	if c.Open == nil || c.Open.Live == nil {
 		c.ended = true
-		size := 1 // only the log has a record that was never stored
+		size := 1 // a record that was never stored takes space only in the Raft log
 		if c.stored.bucket != 0 {
 			size = max(c.size+c.borrowed-cacheEntryBytes, 1)
 		}
@@ -270,15 +290,17 @@ func (rc *RecordCache) touch(c *CacheEntry) {
 	}
 }
 
-// TellRemovedBytes tells a store on disk how much space it could give back. That changes no result.
+// TellRemovedBytes tells a store on disk about how many bytes of its data were removed, so that it can decide when to reclaim the space.
+// That changes no result.
 func TellRemovedBytes(store kv.Store, bytes int) {
 	if r, ok := store.(kv.Reclaimer); ok {
 		r.NoteRemoved(bytes)
 	}
 }
 
-// FinishLogEntry brings the records that the current log entry has changed into Changed, with new summaries. It returns a time before which
-// none of them has a deadline. spec looks up a version of a specification, and level is the feature level.
+// FinishLogEntry ends a log entry: it adds the records that the entry has changed to those that await a checkpoint, where lists and timers
+// find them. It returns a time before which none of these records has a deadline. spec looks up a version of a specification, and level is
+// the feature level.
 func (rc *RecordCache) FinishLogEntry(spec func(machine.SpecKey) *judge.SpecVersionState, level uint32) (soonest int64) {
 	soonest = machine.NoDeadline
 	for _, c := range rc.Touched {
@@ -294,8 +316,9 @@ func (rc *RecordCache) FinishLogEntry(spec func(machine.SpecKey) *judge.SpecVers
 	return soonest
 }
 
-// finishChange lists an entry in Changed, and computes its summary for readers. version is the specification version of its instance. It
-// closes a tombstone, and an instance that has just finished unless that is large.
+// finishChange adds the record of c to those that await a checkpoint, and computes what lists and timers need to know of it. version is the
+// specification version of its instance, and level the feature level. It packs a tombstone at once, and also an instance that has just
+// reached a terminal state, unless that is large.
 func (rc *RecordCache) finishChange(c *CacheEntry, version *judge.SpecVersionState, level uint32) {
 	if !c.changed {
 		c.changed, rc.Changed = true, append(rc.Changed, c)
@@ -310,7 +333,7 @@ func (rc *RecordCache) finishChange(c *CacheEntry, version *judge.SpecVersionSta
 	} else if r != nil {
 		c.Summary = RecordIndexSummary{BucketKey: BucketKey{Spec: r.Spec, Flags: isTombstone}, recordIndexFields: indexedFieldsOf(r, 0)}
 		rc.addExpiry(c.Summary.expiry(c.Key))
-		rc.close(c) // the open record may share its memory with the instance that it had
+		rc.close(c) // an open tombstone may keep the memory of its former instance alive
 	} else {
 		c.segments.setPacked(segmentRanges{})
 	}
@@ -328,19 +351,23 @@ func (rc *RecordCache) DropCache() {
 
 // StoreLimits bounds the memory and the work that a shard spends on its store and indexes. The limits change no result. Tests lower them.
 type StoreLimits struct {
-	// Buckets bounds the buckets of a shard, in case a program puts ids into the names of its states. Beyond it, new states share the
-	// catch-all buckets of their specification.
+	// Buckets bounds the number of a shard's buckets, in case a program puts ids into the names of its states. Beyond it, new states share
+	// the catch-all buckets of their specification.
 	Buckets int
-	// Expiries is how many tombstones an tombstoneExpiryQueue reads at a time.
+	// Expiries is how many of the oldest tombstones the shard reads into memory at a time, to find those that it can forget.
 	Expiries int
-	// MaxWalked and MaxFetched bound the records that a search reads without selecting them: in a scan, and by their keys.
+	// MaxWalked and MaxFetched bound the work for one page of a list of instances. They are the most records that it reads in vain, because
+	// its filter rejects them: in a scan by id, and in look-ups from the index by creation time, respectively.
 	MaxWalked, MaxFetched int
-	// A search can sort the index keys of the buckets that it selects, or walk through all instances in its order. Sorting is cheaper for
-	// up to FewInstances selected instances, and would take too long for more than ManyInstances.
+	// FewInstances and ManyInstances choose how a list of instances by id or creation time is read. It can sort the index keys of the
+	// buckets that its filter selects, or walk through all instances in the wanted order. Sorting is cheaper for up to FewInstances
+	// selected instances, and would take too long for more than ManyInstances.
 	FewInstances, ManyInstances int
-	// MaxSwept bounds the keys that one call of fsm.Shard.Sweep looks at.
+	// MaxSwept bounds the keys that one call of fsm.Shard.Sweep looks at. After a split, such calls delete the keys of the slots that went
+	// to the other shard.
 	MaxSwept int
-	// Bytes bounds the records that a search reads at a time, and what it unpacks. The last record may exceed it.
+	// Bytes bounds the memory of one read of many instances, such as a page of a list or a batch of a dry run. The read ends with the
+	// record that reaches this many bytes, so it may exceed them by one record.
 	Bytes    int
 	Segments SegmentSizeLimits
 }
@@ -351,11 +378,11 @@ var DefaultLimits = StoreLimits{
 	Segments: SegmentSizeLimits{MaxUncut: 64, Length: 16, MinInHead: 4},
 }
 
-// ReadFailure is the value of the panic that ends Apply, or a reader, when a record or a segment cannot be read.
+// ReadFailure is the value of the panic that ends Apply, or a read of the shard, when a record or a segment cannot be read from the store.
 type ReadFailure struct{ err error }
 
-// Must does nothing if err is nil. Otherwise it fails the shard and panics with a ReadFailure, which ends Apply: no command may take a
-// record that could not be read for absent.
+// Must checks the error of a read of the store. Unless err is nil, it fails the shard and panics with a ReadFailure, which ends Apply: no
+// command may mistake a record that could not be read for one that does not exist.
 func (rc *RecordCache) Must(err error) {
 	if err != nil {
 		rc.fail(err)
@@ -363,8 +390,8 @@ func (rc *RecordCache) Must(err error) {
 	}
 }
 
-// EndAtFailedRead recovers from a ReadFailure, and from no other panic. A method of fsm.Shard that may read segments outside of Apply
-// defers it, and so returns early. Its caller learns of the failure from fsm.Shard.Err.
+// EndAtFailedRead recovers from the panic of a failed read of the store (ReadFailure), and from no other panic. A method of fsm.Shard that
+// may read segments outside of Apply defers it, and so returns early. That method's caller learns of the failure from fsm.Shard.Err.
 func EndAtFailedRead() {
 	switch p := recover().(type) {
 	case nil, ReadFailure:

@@ -11,17 +11,19 @@ import (
 	"github.com/spexio/spex/internal/sys/sorted"
 )
 
-// TombstoneExpiry is the entry of a tombstone in one of the two queues, timed and untimed, from which the shard forgets the oldest first.
+// TombstoneExpiry is the item by which a tombstone waits in a queue until the shard forgets it, the oldest first. There are two queues: the
+// timed one, whose tombstones the shard may forget early, and the untimed one, whose tombstones it may not.
 type TombstoneExpiry struct {
-	// untimed is set when the tombstone remembers a request whose id does not carry a time, or a position that is not
-	// global. Only the tombstone keeps such a request from being applied again, so the shard never forgets this tombstone early.
+	// untimed is set if the tombstone remembers a request id that carries no time, or a local position in a source, such as a row's
+	// version. Only the tombstone keeps such a request from being applied again, so the shard never forgets this tombstone early.
 	untimed bool
-	// At is the time from which the tombstone's age counts (LastRequestTime). It does not depend on how long tombstones are kept.
+	// At is the time from which the tombstone's age counts: when its instance was deleted, or a later time in one of its request ids. It
+	// does not depend on how long tombstones are kept.
 	At  int64
 	Key machine.Key
 }
 
-// compare orders the tombstones of one queue.
+// compare orders tombstones as the shard forgets them: the oldest first, and then by identifier.
 func (e TombstoneExpiry) compare(o TombstoneExpiry) int {
 	if e.At != o.At {
 		return cmp.Compare(e.At, o.At)
@@ -31,32 +33,34 @@ func (e TombstoneExpiry) compare(o TombstoneExpiry) int {
 
 func (e TombstoneExpiry) less(o TombstoneExpiry) bool { return e.compare(o) < 0 }
 
-// ExpiryOf returns the entry that the tombstone r has in its expiry queue.
+// ExpiryOf returns the item by which the tombstone r waits in a queue until the shard forgets it.
 func ExpiryOf(r *judge.InstanceRecord) TombstoneExpiry {
 	return TombstoneExpiry{untimed: r.Window.Untimed() || r.Positions.AnyLocal(), At: LastRequestTime(r), Key: r.Key}
 }
 
-// LastRequestTime returns the time of the newest request that a tombstone remembers. If the clock of a client is fast,
-// its request ids carry a time in the future, and it takes longer until the shard refuses them for their age.
-// LastRequestTime allows for clocks that are fast by up to MaxFastClock.
+// LastRequestTime returns the time from which the age of the tombstone r counts: when it became a tombstone, or the newest time in its
+// request ids if that is later. A client with a fast clock makes ids with times in the future, and the shard must remember them until it
+// would refuse them as too old. The result is at most a day (MaxFastClock) after the deletion.
 func LastRequestTime(r *judge.InstanceRecord) int64 {
 	return min(max(r.DeletedAt, r.NewestIDTime()), r.DeletedAt+int64(MaxFastClock))
 }
 
-// MaxFastClock is how far the clock of a client may be ahead. If it is ahead by no more than this, a tombstone
-// remembers the client's requests until the shard would refuse them for their age.
+// MaxFastClock is how far the clock of a client may be ahead without the risk that a retry is applied twice. Up to this skew, a tombstone
+// is kept until the shard would refuse the client's request ids as too old.
 const MaxFastClock = 24 * time.Hour
 
-// tombstoneExpiryQueue keeps the oldest part of an index of tombstones in memory, since every log entry looks for tombstones to forget. It may also
-// have obsolete entries, whose identifier was deleted again or has an instance again.
+// tombstoneExpiryQueue keeps the oldest part of an index of tombstones in memory, since every log entry looks for tombstones to forget. It
+// may also have obsolete items, whose identifier has an instance again, or has become a newer tombstone since.
 type tombstoneExpiryQueue struct {
-	// loaded has every tombstone of the queue up to loadedThrough, or all if complete is set.
+	// loaded is the part of the queue that is in memory. It has every tombstone up to and including loadedThrough, the point from which the
+	// store is read next. If complete is set, it has the whole queue.
 	loaded        sorted.Tree[TombstoneExpiry]
 	loadedThrough TombstoneExpiry
 	complete      bool
 }
 
-// ResetExpiryQueues drops what the queues of tombstones have in memory. They are read from the store again when they are needed.
+// ResetExpiryQueues empties the in-memory queues of the tombstones that are next to be forgotten. They are read from the store again when
+// they are needed.
 func (rc *RecordCache) ResetExpiryQueues() {
 	for i := range rc.expiryQueues {
 		rc.expiryQueues[i] = tombstoneExpiryQueue{loaded: machine.NewTree(TombstoneExpiry.less), loadedThrough: TombstoneExpiry{untimed: i == 1, At: math.MinInt64}}
@@ -67,7 +71,8 @@ func (rc *RecordCache) queueOf(untimed bool) *tombstoneExpiryQueue {
 	return &rc.expiryQueues[judge.FlagIf(untimed, 1)]
 }
 
-// addExpiry adds a changed tombstone to its queue, unless it lies beyond the part that is in memory.
+// addExpiry adds a new or changed tombstone to the queue of those to be forgotten. It skips one that is newer than the part of the queue in
+// memory, since a later read finds it.
 func (rc *RecordCache) addExpiry(e TombstoneExpiry) {
 	q := rc.queueOf(e.untimed)
 	if !q.complete && q.loadedThrough.less(e) {
@@ -80,11 +85,13 @@ func (rc *RecordCache) addExpiry(e TombstoneExpiry) {
 	}
 }
 
-// RemoveExpiry takes an entry that FirstExpiry has returned out of its queue. It does not remove the tombstone.
+// RemoveExpiry takes e out of the in-memory queue of tombstones to be forgotten, once the shard has dealt with it. It does not remove the
+// tombstone itself.
 func (rc *RecordCache) RemoveExpiry(e TombstoneExpiry) { rc.queueOf(e.untimed).loaded.Delete(e) }
 
-// FirstExpiry returns the oldest entry in the queue of the timed or the untimed tombstones, or false if that is empty. The entry may be
-// obsolete. It is for Apply alone, before the commands of a log entry.
+// FirstExpiry returns the tombstone that is next to be forgotten, or false if there is none. untimed selects the queue of the tombstones
+// that must not be forgotten early. The result may be obsolete, since the identifier's record may have changed. Only Apply may call it,
+// before the commands of a log entry.
 func (rc *RecordCache) FirstExpiry(untimed bool) (TombstoneExpiry, bool) {
 	q := rc.queueOf(untimed)
 	if q.loaded.Len() == 0 && !q.complete {
@@ -93,8 +100,8 @@ func (rc *RecordCache) FirstExpiry(untimed bool) (TombstoneExpiry, bool) {
 	return q.loaded.Min()
 }
 
-// MayExpireThrough reports whether there may be a tombstone whose age counts from at or earlier. It is for readers, and does not read the
-// store, so it also returns true if the oldest entry of a queue is not in memory.
+// MayExpireThrough reports whether the shard may have a tombstone whose age counts from the given time or earlier. It is for readers, and
+// does not read the store, so it also returns true if the oldest tombstones are not in memory.
 func (rc *RecordCache) MayExpireThrough(at int64) bool {
 	for i := range rc.expiryQueues {
 		q := &rc.expiryQueues[i]
@@ -109,7 +116,8 @@ func (rc *RecordCache) MayExpireThrough(at int64) bool {
 	return false
 }
 
-// readAhead loads the next StoreLimits.Expiries tombstones of a queue, from the index and from the changed records.
+// readAhead loads the next batch of tombstones into q, a queue of those to be forgotten. It takes the oldest that q lacks, from the store's
+// index of tombstones and from the changed records.
 func (rc *RecordCache) readAhead(q *tombstoneExpiryQueue) error {
 	next, untimed := FirstNCollector[TombstoneExpiry]{Limit: rc.Limits.Expiries, Compare: TombstoneExpiry.compare}, q.loadedThrough.untimed
 	if len(rc.Buckets) > 0 {

@@ -17,8 +17,8 @@ func (rc *RecordCache) Overrides(key machine.Key) bool {
 	return c != nil && c.changed
 }
 
-// EachBucket counts the instances of a specification by bucket, changed records included, and calls add with each key and count. A key may
-// come more than once, and its counts then add up. An empty spec matches all specifications of the namespace.
+// EachBucket counts the instances of a specification by bucket, changed records included, and calls add with each bucket's key and count. A
+// key may come more than once, and its counts then add up. An empty spec matches all specifications of the namespace.
 func (rc *RecordCache) EachBucket(namespace, spec string, add func(of *BucketKey, n int)) {
 	selected := func(of *BucketKey) bool {
 		return of.Flags.Has(IsLive) && of.Spec.Namespace == namespace && cmp.Or(spec, of.Spec.Name) == of.Spec.Name
@@ -37,8 +37,9 @@ func (rc *RecordCache) EachBucket(namespace, spec string, add func(of *BucketKey
 	}
 }
 
-// RescanCatchAllBuckets makes the timers scan the catch-all buckets from their beginning again. Earlier scans have passed over the
-// deadlines that were not in force in their instance's state, and these may be in force now.
+// RescanCatchAllBuckets makes the timers scan the catch-all buckets from their beginning again. Such a bucket mixes states, and earlier
+// scans have skipped the instances in whose state a deadline was not in force. Call it when the deadlines that are in force may have
+// changed.
 func (rc *RecordCache) RescanCatchAllBuckets() {
 	for _, c := range rc.Buckets {
 		if c.Flags.Has(IsCatchAll) {
@@ -47,8 +48,8 @@ func (rc *RecordCache) RescanCatchAllBuckets() {
 	}
 }
 
-// KeysAfter returns the first limit identifiers after a key that have a record, in order. It is for Apply: the result includes the changes
-// of the current log entry, and does not depend on what is cached.
+// KeysAfter returns, in order, the identifiers with a record that sort after the parameter after, and at most limit of them. It is for
+// Apply: the result includes the changes of the current log entry, and does not depend on what is cached.
 func (rc *RecordCache) KeysAfter(after machine.Key, limit int) []machine.Key {
 	first := FirstNCollector[machine.Key]{Limit: limit, Compare: machine.Key.Compare}
 	for _, c := range slices.Concat(rc.Changed, rc.touchedOnly()) {
@@ -67,21 +68,22 @@ func (rc *RecordCache) KeysAfter(after machine.Key, limit int) []machine.Key {
 	return first.Sorted()
 }
 
-// touchedOnly returns the records that the current log entry has changed, and that are not in Changed yet.
+// touchedOnly returns the records that the current log entry has changed, except those that awaited a checkpoint already.
 func (rc *RecordCache) touchedOnly() []*CacheEntry {
 	return slices.DeleteFunc(slices.Clone(rc.Touched), func(c *CacheEntry) bool { return c.changed })
 }
 
-// lookupsAtOnce bounds the records that are in memory together while an erasure asks which instances exist.
+// lookupsAtOnce is how many records are read from the store at a time when an erasure asks which instances still exist. It bounds the
+// memory of that read.
 const lookupsAtOnce = 256
 
-// Incarnations returns the incarnation of each of the identifiers that has an instance, and 0 or nothing for the others. It is for Apply
-// alone, leaves the cache as it is, and reorders keys.
+// Incarnations returns the incarnation of each of the given identifiers that has an instance, and 0 or nothing for the others. Only Apply
+// may call it. It leaves the cache as it is, and reorders the slice keys.
 //
-// An erasure asks it which instances have ended. Reports and held steps outlive their instance, and have values of its metadata and data.
-// Once the instance is gone, nothing tells whether an expression would have selected it. So an erasure by an expression removes the values
-// of all instances that have ended. A prune or a deletion does not: it stays cheap, and findings keep their values for as long as nobody
-// erases. To keep the metadata for a later match would defeat pruning.
+// An erasure calls it to learn which instances have ended. Reports and held steps outlive their instance, and have values of its metadata
+// and data. Once the instance is gone, nothing tells whether the erasure's filter expression would have selected it. So an erasure by an
+// expression removes these values for all instances that have ended. A prune or a deletion leaves them: it stays cheap, and findings keep
+// their values for as long as nobody erases. To keep the metadata for a later match would defeat pruning.
 func (rc *RecordCache) Incarnations(keys []machine.Key) map[machine.Key]uint64 {
 	live := map[machine.Key]uint64{}
 	add := func(key machine.Key, packed string) {
@@ -112,8 +114,9 @@ func (rc *RecordCache) Incarnations(keys []machine.Key) map[machine.Key]uint64 {
 	return live
 }
 
-// TestMeta applies the tests of a search to the metadata of the entry's instance, without unpacking the record. fails is set if a test
-// fails. Otherwise lacksKey is set if the metadata lacks the key of a test. A malformed record sets neither, so that Unpack reports it.
+// TestMeta checks the metadata of the cached instance against tests, the conditions of a list's filter, without unpacking the record. fails
+// is set if a condition is not met. Otherwise lacksKey is set if the metadata lacks a key that a condition asks about. A malformed record
+// sets neither, so that the caller goes on to unpack it, and gets the error then.
 func (c *CacheEntry) TestMeta(tests []sieve.Test) (fails, lacksKey bool) {
 	defer CatchMalformed(new(error), "")
 	for _, t := range tests {
@@ -138,21 +141,24 @@ func (c *CacheEntry) metaValue(key string) (value string, present bool) {
 	return value, present
 }
 
-// WalksPerSort is about how many walks through the changed records take as long as sorting them.
+// WalksPerSort is about how many passes over the changed records take as long as sorting them. Lists by id sort these records only after
+// they have made that many passes.
 const WalksPerSort = 8
 
-// sortedChangedRecords keeps the changed records in the order of their keys, so that a long search by id need not walk through all of them for
-// each page. Readers maintain it, so steps pay nothing. It is valid while RecordCache.Changed only grows: whatever removes from that list
-// must replace RecordCache.ChangedOrder.
+// sortedChangedRecords keeps the changed records sorted by identifier, so that a long list of instances by id need not look through all of
+// them for each page. Readers maintain it, so steps pay nothing. It is valid only while the cache's list of changed records grows: whatever
+// removes from that list must give the cache a new sortedChangedRecords.
 type sortedChangedRecords struct {
-	// sorted has a prefix of RecordCache.Changed, in the order of the keys. The slice is immutable.
+	// sorted has the records that were changed at the time of the last sort, by identifier. They are the first ones of the cache's list of
+	// changed records. The slice is immutable.
 	sorted atomic.Pointer[[]*CacheEntry]
-	// Walked counts the unsorted records that searches have looked at since the last sort.
+	// Walked counts the unsorted changed records that lists of instances have looked at since the last sort. It tells when a new sort pays.
 	Walked atomic.Int64
 }
 
-// SortIfDue sorts the changed records once the walks through them have cost as much as a sort, so a single short list does not pay for one.
-// It unlocks held, the caller's lock, while it sorts. That is safe since the key of an entry never changes.
+// SortIfDue sorts the changed records by identifier once lists have spent as much time looking through them as a sort takes, so a single
+// short list does not pay for one. The parameter held is the lock that the caller holds, which is released during the sort. That is safe
+// since the identifier of a cache entry never changes.
 func (s *sortedChangedRecords) SortIfDue(changed []*CacheEntry, held sync.Locker) {
 	if s.Walked.Load() <= WalksPerSort*int64(len(changed)) {
 		return
@@ -165,8 +171,9 @@ func (s *sortedChangedRecords) SortIfDue(changed []*CacheEntry, held sync.Locker
 	s.sorted.Store(&sorted)
 }
 
-// Split divides the changed records for a search that begins at a key. sorted has those that were sorted, from that key on. unsorted has
-// all that were added since, whatever their keys, and they count as walked.
+// Split divides the changed records for a list by id that begins at the identifier from. The result sorted has the records that the last
+// sort covered, from that identifier on. unsorted has all that were changed since, whatever their identifiers. The caller must look through
+// those, which counts towards the next sort.
 func (s *sortedChangedRecords) Split(changed []*CacheEntry, from machine.Key) (sorted, unsorted []*CacheEntry) {
 	if known := s.sorted.Load(); known != nil {
 		sorted = *known

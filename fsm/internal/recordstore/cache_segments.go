@@ -17,17 +17,19 @@ import (
 type CachedSegments struct {
 	// stored says which segments the store has, and packed which ones the record had when it was last packed.
 	stored, packed segmentRanges
-	// Unwritten has the packed segments that the store lacks, or has in an older form. bytes is their memory.
+	// Unwritten has the packed segments that the store lacks, or has in an older form, until a checkpoint writes them. bytes is their
+	// memory.
 	Unwritten map[SegmentID]string
 	bytes     int
-	// removable is about the bytes of all segments when the record was opened, which the store can free if the instance is removed.
+	// removable is about the packed size of all the record's segments when it was last opened. If the instance is removed, the store is
+	// told that it can reclaim that many bytes.
 	removable int
 }
 
-// unwrittenBytes is about the memory of an unwritten segment besides its content.
+// unwrittenBytes is about the memory, besides its content, of a segment that the cache holds until a checkpoint writes it.
 const unwrittenBytes = 64
 
-// dropUnwritten drops the unwritten segments for which needless returns true, and counts the memory of the others.
+// dropUnwritten discards those of the segments awaiting a checkpoint for which needless returns true, and sums up the memory of the rest.
 func (s *CachedSegments) dropUnwritten(needless func(SegmentID, string) bool) {
 	maps.DeleteFunc(s.Unwritten, needless)
 	s.bytes = 0
@@ -39,7 +41,8 @@ func (s *CachedSegments) dropUnwritten(needless func(SegmentID, string) bool) {
 	}
 }
 
-// setPacked records which segments a newly packed record has, and drops all other unwritten ones. The receiver may be nil if it has none.
+// setPacked records that the record was just packed with the segments e, and discards the unwritten segments that are not among them. The
+// receiver may be nil, for a record that never had segments.
 func (s *CachedSegments) setPacked(e segmentRanges) {
 	if s != nil {
 		s.packed = e
@@ -47,7 +50,7 @@ func (s *CachedSegments) setPacked(e segmentRanges) {
 	}
 }
 
-// frozen returns a copy that later changes do not affect, or nil for a nil receiver.
+// frozen returns a copy for a checkpoint or a snapshot of the shard, which later changes of the record do not affect. It is nil if s is.
 func (s *CachedSegments) frozen() *CachedSegments {
 	if s == nil {
 		return nil
@@ -55,18 +58,20 @@ func (s *CachedSegments) frozen() *CachedSegments {
 	return &CachedSegments{stored: s.stored, packed: s.packed, Unwritten: maps.Clone(s.Unwritten)}
 }
 
-// setWritten records that a checkpoint has written the segments of a copy from frozen. Those that have changed since stay unwritten.
+// setWritten records that a checkpoint has written the record's segments. The parameter frozen is the copy of s that the checkpoint took
+// when it began. Segments that have changed since stay unwritten.
 func (s *CachedSegments) setWritten(frozen *CachedSegments) {
 	s.stored = frozen.packed
 	s.dropUnwritten(func(id SegmentID, packed string) bool { return frozen.Unwritten[id] == packed })
 }
 
-// SegmentSizeLimits says when and how a long record is cut into a head and segments. A head stores the length of its segments, so a release may
-// change the bounds.
+// SegmentSizeLimits says when and how a long record is cut into a head and segments. A head stores the length of its segments, so a new
+// release may change these limits and still read the stored records.
 type SegmentSizeLimits struct {
-	// MaxUncut is the most steps, and the most requests, that a record can have without being cut.
+	// MaxUncut is the most steps, and the most remembered requests, that a record can have without being cut into a head and segments.
 	MaxUncut int
-	// Length is the number of steps or requests in a segment. A cut leaves at least MinInHead of each in the head; it must be 1 or more.
+	// Length is the number of steps or requests in a segment. MinInHead is how many of the newest steps, and of the newest requests, a cut
+	// leaves in the head at least. It must be 1 or more.
 	Length, MinInHead int
 }
 
@@ -81,7 +86,8 @@ func (rc *RecordCache) mustCut(c *CacheEntry) bool {
 	return HasSegments(r) || rc.CutsLongRecords && isLong
 }
 
-// cut packs an open record as a head and segments. That closes the record, since its lists do not know the new segments.
+// cut packs the open record of c as a head and segments, and holds the new segments for the next checkpoint. It frees the open form, whose
+// history and request window do not know the new segments.
 func (rc *RecordCache) cut(c *CacheEntry) {
 	if c.segments == nil {
 		c.segments = &CachedSegments{}
@@ -95,32 +101,34 @@ func (rc *RecordCache) cut(c *CacheEntry) {
 	rc.updateSizes(c)
 }
 
-// SegmentReader reads the segments of one record, for one goroutine. A checkpoint replaces and deletes segments, so Store must be a pinned
-// view, or the shard's lock must be held. If it cannot read a segment, it calls fail, and panics with a ReadFailure.
+// SegmentReader reads the segments of one record, for one goroutine. A checkpoint replaces and deletes segments, so the reader needs either
+// a pinned view of the store or the shard's lock. If it cannot read a segment, it reports the error to its callback fail, and panics with a
+// ReadFailure.
 type SegmentReader struct {
 	Store kv.Reader
 	fail  func(error)
 	names *NameInterner
-	// Cached may be nil. Its unwritten segments override the store.
+	// Cached has the record's segments that no checkpoint has written yet. They override those in the store. It may be nil.
 	Cached *CachedSegments
-	// onRead, unless nil, is called with the packed size of each segment that is unpacked.
+	// onRead, unless nil, is called with the packed size of each segment that is unpacked, so that the cache can count the memory.
 	onRead func(bytes int)
 
 	Key     machine.Key
 	extents segmentRanges
-	// oldestRequests is the head's copy of the first segment of requests, or empty.
+	// oldestRequests is the oldest packed segment of the request window, or empty. The record's head has a copy of it, which saves a read
+	// of the store when the window forgets a request.
 	oldestRequests string
-	// fetched has the packed segments that readAll has read from the store.
+	// fetched has packed segments that were read from the store ahead of their use, all in one read.
 	fetched map[SegmentID]string
 }
 
-// segmentReader returns a reader of an entry's segments that leaves the cache as it is.
+// segmentReader returns a reader of the segments of the record in c. Reading through it leaves the cache as it is.
 func (rc *RecordCache) segmentReader(c *CacheEntry) SegmentReader {
 	return SegmentReader{Store: rc.Store, fail: rc.fail, Cached: c.segments}
 }
 
-// cachingReader returns a reader of segments for a record that is open in the cache. It adds each segment to the cache's memory as it reads
-// it, since a retry reads segments without changing the record, so that nothing else would count them.
+// cachingReader returns a reader of segments for a record that is open in the cache. Each segment that it reads counts against the cache's
+// memory budget at once. Nothing else would count it, since the answer to a retry reads segments without changing the record.
 func (rc *RecordCache) cachingReader(c *CacheEntry) SegmentReader {
 	if c.segments == nil {
 		c.segments = &CachedSegments{}
@@ -134,7 +142,8 @@ func (rc *RecordCache) cachingReader(c *CacheEntry) SegmentReader {
 	return reader
 }
 
-// readersCopy returns a copy of an open record that reads its segments by itself, since several readers may hold the lock.
+// readersCopy returns a copy of the open, long record of c, with its own reader of segments. Reading a segment adds it to the record's
+// memory, so the readers, several of which may hold the lock, cannot share the cached record.
 func (rc *RecordCache) readersCopy(c *CacheEntry) *judge.InstanceRecord {
 	if c.Open.Live == nil { // only a log entry that has failed leaves a tombstone open
 		return nil
@@ -144,7 +153,8 @@ func (rc *RecordCache) readersCopy(c *CacheEntry) *judge.InstanceRecord {
 	return r
 }
 
-// ReadAll brings all segments of the given lists (StepList, RequestList) of a record into memory. The record is one from Peek or RecordOf.
+// ReadAll brings segments of the record r into memory, with one read of the store. lists says which: all of the history (StepList), all of
+// the request window (RequestList), or both. r must be a reader's record, as Peek and RecordOf return it.
 func (rc *RecordCache) ReadAll(r *judge.InstanceRecord, lists ...int) {
 	if HasSegments(r) {
 		rc.segmentReader(cmp.Or(rc.Entries[r.Key], &CacheEntry{})).readAll(r, lists...)
@@ -158,14 +168,15 @@ func (sr *SegmentReader) must(err error) {
 	}
 }
 
-// attachTo makes the lists of a record read their segments through this reader. No other goroutine may have the record.
+// attachTo makes the history and the request window of r read their segments through this reader. No other goroutine may have the record.
 func (sr *SegmentReader) attachTo(r *judge.InstanceRecord) {
 	sr.Key, sr.extents = r.Key, ExtentsOf(r)
 	r.Live.History.Steps.ReadWith(sr.steps)
 	r.Window.List().ReadWith(sr.requests)
 }
 
-// readAll brings all segments of the given lists of a record into memory with one read, which is much faster than one read for each.
+// readAll brings segments of the record r into memory with one read of the store, which is much faster than one read for each. lists says
+// which: all of the history (StepList), all of the request window (RequestList), or both.
 func (sr SegmentReader) readAll(r *judge.InstanceRecord, lists ...int) {
 	sr.attachTo(r)
 	var ids []SegmentID
@@ -199,7 +210,7 @@ func (sr *SegmentReader) Get(ids ...SegmentID) []string {
 	return values
 }
 
-// packed returns a packed segment, from memory if possible and otherwise from the store. It is empty if the segment is missing.
+// packed returns the packed segment with the given id, from memory if possible and otherwise from the store. It is empty if neither has it.
 func (sr *SegmentReader) packed(id SegmentID) string {
 	switch {
 	case sr.oldestRequests != "" && id == SegmentID{RequestList, sr.extents[RequestList].First()}:
@@ -212,7 +223,8 @@ func (sr *SegmentReader) packed(id SegmentID) string {
 	return sr.Get(id)[0]
 }
 
-// unpack checks a segment and passes its content to read, which decodes it and returns the number of its elements.
+// unpack verifies the checksum of the segment with the given id, and passes its content to the function read. That must decode it, and
+// return the number of its steps or requests, which unpack verifies too.
 func (sr *SegmentReader) unpack(id SegmentID, read func(*RecordDecoder) int) (err error) {
 	packed := sr.packed(id)
 	if packed == "" {
@@ -226,7 +238,7 @@ func (sr *SegmentReader) unpack(id SegmentID, read func(*RecordDecoder) int) (er
 	return nil
 }
 
-// steps reads and unpacks a segment of the history.
+// steps reads and unpacks the segment of the record's history that has the given number.
 func (sr *SegmentReader) steps(number int) chunks.List[judge.Step] {
 	codec, h := RecordCodec{Names: sr.names}, segmentHistory(chunks.List[judge.Step]{})
 	sr.must(sr.unpack(SegmentID{StepList, number}, func(d *RecordDecoder) int {
@@ -236,7 +248,7 @@ func (sr *SegmentReader) steps(number int) chunks.List[judge.Step] {
 	return *h.Steps.Recent()
 }
 
-// requests reads and unpacks a segment of the request window.
+// requests reads and unpacks the segment of the record's request window that has the given number.
 func (sr *SegmentReader) requests(number int) (segment chunks.List[requests.Request]) {
 	sr.must(sr.unpack(SegmentID{RequestList, number}, func(d *RecordDecoder) int {
 		n := d.count()

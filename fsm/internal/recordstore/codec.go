@@ -22,8 +22,8 @@ import (
 // RecordCodec converts records between their open and their packed form. The zero value is ready, for one goroutine.
 //
 // A packed record is a string of about a quarter of the size of the open record. Unpacking it gives the same record again, and needs only
-// the key, since it spells out all its names; the store compresses them. The format is part of StoreFormat. Snapshots have their own. An
-// order that was begun and paid is packed as:
+// the identifier, since it spells out all its names; the store compresses them. A change of this format needs a new version of the store's
+// format (StoreFormat). Snapshots of the shard have another format. An order that was begun and paid is packed as:
 //
 //	flags, specification, incarnation, time of deletion (0)
 //	times of creation and last step, state "paid", metadata, the two steps, run state, state of the rules
@@ -33,19 +33,19 @@ import (
 // A tombstone lacks the second line. The flags say which optional parts are there. Most times are differences, and a value that an earlier
 // part has is left out, such as the state "unpaid" from which pay leads.
 type RecordCodec struct {
-	// Names, unless nil, lets the records that are unpacked share their names.
+	// Names, unless nil, interns the names of specifications, states and actions, so that the unpacked records share these strings.
 	Names *NameInterner
 	buf   []byte
 }
 
-// Pack returns the packed form of a record without its key.
+// Pack returns the packed form of a record. It leaves out the identifier, which the store has in the record's key.
 func (c *RecordCodec) Pack(r *judge.InstanceRecord) string {
 	c.buf = appendPacked(c.buf[:0], r, nil)
 	return string(c.buf)
 }
 
-// Unpack returns the open form of the packed record of an identifier. The caller owns the record. reader is called only if packed is a
-// head, and returns the reader through which the record will get its segments.
+// Unpack decodes packed, the packed record of the identifier key. The caller owns the result. The function reader is called only if packed
+// is the head of a long record, and returns the reader through which the record will get its segments.
 func (c *RecordCodec) Unpack(key machine.Key, packed string, reader func() SegmentReader) (_ *judge.InstanceRecord, err error) {
 	defer CatchMalformed(&err, "the record of an instance")
 	d := RecordDecoder{Data: packed}
@@ -104,24 +104,29 @@ func (c *RecordCodec) Unpack(key machine.Key, packed string, reader func() Segme
 
 // The flags in the first byte of a packed record.
 const (
-	// packedLive is set for a record with an instance, and packedOffModel if that has taken a deviating step.
+	// packedLive is set in a packed record that has an instance, and packedOffModel if that instance has taken a deviating step.
 	packedLive = 1 << iota
 	packedOffModel
-	// packedInit is set if the first request of the window began the live instance, which then need not repeat its id and hash.
+	// packedInit is set in a packed record if the oldest request in its request window is the one that began the instance. The instance's
+	// own copy of that request's id and hash is then left out.
 	packedInit
-	// packedRunState and packedRules are set if the instance has a run state and a rule state, respectively.
+	// packedRunState is set if a packed record has the state of its instance's run: where in the specification the instance may be.
+	// packedRules is set if it has a rule state.
 	packedRunState
-	// packedExtra is set if the record ends with a message of rarely used fields: lost and missing steps, earlier versions, the state in
-	// which the instance was pruned, row keys, deviations, relay rounds and the order state.
+	// packedExtra is set if a packed record ends with a protobuf message of rarely used fields. These are the held steps that could not be
+	// applied, missing steps, the versions before migrations, the state in which the instance was pruned, the keys of source rows that it
+	// has seen, its deviations, the relay rounds that delivered its steps, and its state for ordering late steps.
 	packedExtra
 	packedRules
-	// packedAhead is set if the window has hashes of forgotten requests whose ids have times in the future (requests.Ahead).
+	// packedAhead is set if the request window of a packed record has hashes of forgotten request ids that came from clients with fast
+	// clocks (requests.Ahead).
 	packedAhead
-	// packedObserved is set for a record with positions or an adopted instance.
+	// packedObserved is set if a packed record has a part with its positions in sources, and with whether its instance was adopted.
 	packedObserved
 )
 
-// appendPacked appends the packed form of a record to b. If the outline o is not nil, the result is a head.
+// appendPacked appends the packed form of the record r to b. o is nil for a whole record. For a long one it describes the segments, and the
+// result is the head.
 func appendPacked(b []byte, r *judge.InstanceRecord, o *segmentDirectory) []byte {
 	in := r.Live
 	flags, first := byte(judge.FlagIf(len(r.Lost)+len(r.EarlierVersions)+len(r.PrunedIn)+len(*r.MissingSteps()) > 0, packedExtra)|judge.FlagIf(len(r.Window.Ahead()) > 0, packedAhead)), &requests.Request{}
@@ -164,8 +169,8 @@ func appendPacked(b []byte, r *judge.InstanceRecord, o *segmentDirectory) []byte
 	return b
 }
 
-// packInstance appends the part of a packed record that only an instance has. flags says which parts the packed record has, and o is nil
-// except in a head.
+// packInstance appends the part of a packed record that only an instance has. flags says which parts the packed record has. o describes the
+// segments if the record is the head of a long one, and is nil otherwise.
 func packInstance(b []byte, in *judge.Instance, flags byte, o *segmentDirectory) []byte {
 	b = binary.AppendVarint(b, in.CreatedAt)
 	b = binary.AppendVarint(b, in.UpdatedAt()-in.CreatedAt)
@@ -207,21 +212,25 @@ func packWindow(b []byte, r *judge.InstanceRecord) []byte {
 
 // The first byte of a packed request has its kind (requests.Kind) and these flags.
 const (
-	// PackedKind is the mask of the request's kind. If all its bits are set, a byte with the kind follows.
+	// PackedKind masks the request's kind (requests.Kind) in the first byte of a packed request. If all its bits are set, the kind did not
+	// fit, and follows in a byte of its own.
 	PackedKind = 1<<3 - 1
-	// packedUUID is set if the id is a UUID in the usual form, which is packed as 16 bytes.
+	// packedUUID is set in a packed request whose id is a UUID in the usual form, which is packed as 16 bytes.
 	packedUUID = 1 << 3
-	// packedStep is set if the history has the request's step with the same values, which the request then leaves out.
+	// packedStep is set in a packed request if the step that it stored is in the history, with the same time, state and verdict. The packed
+	// request then leaves these out.
 	packedStep = 1 << 4
-	// packedBroken is set if the step broke a rule.
+	// packedBroken is set in a packed request whose step broke a rule.
 	packedBroken = 1 << 5
-	// packedEffect is set if a byte with the request's effect (typesv1.Effect) follows.
+	// packedEffect is set in a packed request that did more or less than store an ordinary step, such as adopt the instance. A byte with
+	// that effect (typesv1.Effect) follows.
 	packedEffect = 1 << 6
-	// packedAfterForbidden is set if the request also stored a forbidden step before its own.
+	// packedAfterForbidden is set in a packed request that also stored an implied step before its own, if that step is forbidden.
 	packedAfterForbidden = 1 << 7
 )
 
-// packRequests appends the number of the requests in a list, and then the requests. It leaves out what the history of r tells about them.
+// packRequests appends the number of the requests in list, a part or all of a request window, and then the requests. It leaves out the
+// values that can be rebuilt from the steps in the history of the record r.
 func packRequests(b []byte, list *segments.List[requests.Request], r *judge.InstanceRecord) []byte {
 	b = binary.AppendUvarint(b, uint64(list.Len()))
 	before := requests.Request{Index: r.Incarnation}
@@ -260,8 +269,9 @@ func packRequests(b []byte, list *segments.List[requests.Request], r *judge.Inst
 	return b
 }
 
-// RequestFromHistory rebuilds the request that stored the step seq from the history: all but its id, hash, log index and flags. ok is false
-// if in is nil or lacks the step, or if kind is neither Init nor Step.
+// RequestFromHistory rebuilds, from the history of the instance in, what a request window keeps of the request that stored the step seq.
+// The result lacks the request's id, hash, log index and flags. ok is false if the instance is nil or lacks that step, or if kind is
+// neither requests.Init nor requests.Step.
 func RequestFromHistory(in *judge.Instance, kind requests.Kind, seq uint64) (e requests.Request, ok bool) {
 	if in == nil || !in.History.Has(seq) || kind != requests.Init && kind != requests.Step {
 		return requests.Request{}, false
@@ -274,13 +284,15 @@ func RequestFromHistory(in *judge.Instance, kind requests.Kind, seq uint64) (e r
 	return e, true
 }
 
-// Flags of a packed position in a source: whether it is global, and whether an event time and a statev1.ReadRecord follow.
+// The flags of a packed position in a source. packedGlobal is set if the position is global. packedRead is set if an event time follows,
+// and a message that says how the source was read, such as which ranges were skipped (statev1.ReadRecord).
 const (
 	packedGlobal = 1 << iota
 	packedRead
 )
 
-// packObserved appends a record's positions in its sources, and whether its instance was adopted. Times are packed relative to since.
+// packObserved appends a record's positions in its sources, and whether its instance was adopted. The times at which the positions were
+// reached are packed as differences from the parameter since.
 func packObserved(b []byte, r *judge.InstanceRecord, since int64) []byte {
 	b = binary.AppendUvarint(b, uint64(len(r.Positions.All()))<<1|judge.FlagIf(r.Live != nil && r.Live.Adopted, 1))
 	for _, at := range r.Positions.All() {
@@ -399,7 +411,7 @@ func (d *RecordDecoder) spec() machine.SpecKey {
 	return machine.SpecKey{Namespace: d.text(), Name: d.text(), Version: d.uvarint()}
 }
 
-// count reads the length of a list, whose elements take at least a byte each.
+// count reads the length of a packed list. Each element takes at least a byte, so a length beyond the remaining bytes is malformed.
 func (d *RecordDecoder) count() int {
 	n := d.uvarint()
 	wellFormed(n <= uint64(len(d.Data)))
@@ -424,7 +436,7 @@ func (d *RecordDecoder) window(r *judge.InstanceRecord, flags byte) {
 	d.requests(n, r, r.Window.Push)
 }
 
-// requests reads n packed requests of the record r, and passes each to add. The caller has read their number.
+// requests reads n packed requests of the request window of the record r, and passes each to add. The caller has read n before them.
 func (d *RecordDecoder) requests(n int, r *judge.InstanceRecord, add func(requests.Request)) {
 	var ids strings.Builder // one allocation for all ids
 	ids.Grow(36 * n)
@@ -480,7 +492,8 @@ func unpackTail(d *RecordDecoder, r *judge.InstanceRecord, flags byte) {
 	}
 }
 
-// RestoreOrderState returns an instance's state for ordering late steps from its stored form, which may be nil.
+// RestoreOrderState converts r, which may be nil, from the stored form to what an instance keeps to put late steps in order, such as its
+// saved states and possible deviations.
 func RestoreOrderState(r *statev1.OrderRecord) judge.InstanceOrderState {
 	return judge.InstanceOrderState{
 		Behind: r.GetBehind(), OrderUnknown: r.GetUnknown(), Saved: r.GetSaved(), Possible: r.GetPossible(), ExactSince: r.GetExactSince(),
@@ -488,7 +501,8 @@ func RestoreOrderState(r *statev1.OrderRecord) judge.InstanceOrderState {
 	}
 }
 
-// unpackObserved reads a record's positions in its sources, and whether its instance was adopted. Times are relative to since.
+// unpackObserved reads a record's positions in its sources into r, and whether its instance was adopted. The packed times are differences
+// from the parameter since.
 func unpackObserved(d *RecordDecoder, r *judge.InstanceRecord, since int64) {
 	count := d.uvarint()
 	if count&1 != 0 {
@@ -497,7 +511,8 @@ func unpackObserved(d *RecordDecoder, r *judge.InstanceRecord, since int64) {
 	}
 	for range count >> 1 {
 		flags := d.uvarint()
-		// The names are copies, since the high-water mark of a source may keep them for good.
+		// Copy the names of the source and the specification. The shard may keep them for good, with the highest position that it has read
+		// of the source, and they would keep the whole packed record in memory.
 		at := judge.SourcePosition{Global: flags&packedGlobal != 0, SourceSpecKey: judge.SourceSpecKey{Source: strings.Clone(d.text()), Spec: strings.Clone(d.text())}}
 		at.Major, at.Minor, at.Time = d.uvarint(), d.uvarint(), since+d.varint()
 		if flags&packedRead != 0 {
@@ -507,8 +522,8 @@ func unpackObserved(d *RecordDecoder, r *judge.InstanceRecord, since int64) {
 	}
 }
 
-// AppendPosition returns a new list of positions: older, which it does not change, and then last. Most identifiers have one source, and
-// need one allocation.
+// AppendPosition returns a new list of an identifier's positions in its sources: those in the slice older, which it does not change, and
+// then the position last. Most identifiers have one source, and for them it allocates only once.
 func AppendPosition(older []judge.SourcePosition, last judge.SourcePosition) *judge.SourcePositions {
 	if len(older) > 0 {
 		return &judge.SourcePositions{List: append(slices.Clip(older), last)}
@@ -521,7 +536,7 @@ func AppendPosition(older []judge.SourcePosition, last judge.SourcePosition) *ju
 	return &one.SourcePositions
 }
 
-// ErrMalformed says that stored bytes cannot be decoded. Decoders panic with it, and CatchMalformed turns it into an error.
+// ErrMalformed says that stored bytes cannot be decoded. Decoders panic with it, and a deferred CatchMalformed turns that into an error.
 var ErrMalformed = errors.New("the stored bytes are malformed")
 
 // wellFormed asserts a condition on stored bytes that are being decoded. It panics with ErrMalformed if ok is false.
@@ -531,8 +546,9 @@ func wellFormed(ok bool) {
 	}
 }
 
-// CatchMalformed is deferred by a function that decodes stored bytes. It turns a panic with ErrMalformed into an error in *err, which names
-// what was being read. That counts as damage: the node deletes the replica and rebuilds it. Any other panic is a bug, and continues.
+// CatchMalformed is deferred by a function that decodes stored bytes. It turns a panic with ErrMalformed into an error in *err, and the
+// parameter what names the data in its message. Such an error counts as damage: the node deletes the replica and rebuilds it. Any other
+// panic is a bug, and continues.
 func CatchMalformed(err *error, what string) {
 	switch p := recover(); p {
 	case nil:
@@ -550,7 +566,8 @@ type NameInterner struct {
 	transitions map[model.Transition]*model.Transition
 }
 
-// maxNames bounds each map of NameInterner. A map that is full is begun anew.
+// maxNames is the most specification keys, and the most transitions, that a NameInterner holds. It empties a map that is full, so that its
+// memory stays bounded.
 const maxNames = 4096
 
 func (n *NameInterner) spec(key machine.SpecKey) machine.SpecKey {

@@ -13,20 +13,22 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 )
 
-// A long record is packed as a head and segments. The head is a packed record with only the newest steps and requests, and with an outline
-// of the others. A segment has a fixed number of older steps or requests, and refers to nothing outside itself.
+// A long record is packed as a head and segments. The head is a packed record with only the newest steps and requests, and with a directory
+// of the segments. A segment has a fixed number of older steps or requests, and refers to nothing outside itself.
 
-// The lists of a record that can have segments: its history and its request window. The numbers are part of the stored keys.
+// StepList and RequestList name the two lists of a record that can have segments: its history and its request window. ListCount is the
+// number of lists. The values are part of the stored keys of segments.
 const (
 	StepList = iota
 	RequestList
 	ListCount
 )
 
-// SegmentID names a segment within its record. List is StepList or RequestList, and Number counts the segments of that list from 0.
+// SegmentID names a segment within its record. List says whether it is of the history (StepList) or of the request window (RequestList),
+// and Number counts the segments of that list from 0.
 type SegmentID struct{ List, Number int }
 
-// segmentRanges says which segments a record has, for each of its two lists.
+// segmentRanges says which segments a record has: one range of segment numbers for its history, and one for its request window.
 type segmentRanges [ListCount]segments.Extent
 
 func (e segmentRanges) has(id SegmentID) bool { return e[id.List].Has(id.Number) }
@@ -40,21 +42,24 @@ func ExtentsOf(r *judge.InstanceRecord) (e segmentRanges) {
 	return e
 }
 
-// HasSegments reports whether an open record was unpacked from a head, or has taken over its request window from such a record.
+// HasSegments reports whether some steps or requests of the open record r lie in segments. That is so if it was unpacked from the head of a
+// long record, or has taken over its request window from such a record.
 func HasSegments(r *judge.InstanceRecord) bool { return ExtentsOf(r) != segmentRanges{} }
 
-// segmentDirectory is what the head of a long record stores about its segments, so that a step in order needs to read none of them.
+// segmentDirectory is what the head of a long record stores about its segments, so that a step that is not late needs to read none of them.
 type segmentDirectory struct {
 	extents segmentRanges
 	digest  judge.HistoryDigest
-	// fingerprints has a short hash of each request id in the segments, so that a new id is nearly always known to be new without a read.
+	// fingerprints has a short hash of each request id in the segments. So the shard can nearly always tell that a request is no retry
+	// without reading a segment.
 	fingerprints string
-	// oldestRequests is a copy of the first packed segment of requests, since each new request may push one of these out of the window.
+	// oldestRequests is a copy of the oldest packed segment of the request window. Each new request may make the window forget its oldest
+	// one, and the copy saves a read of the store for that.
 	oldestRequests string
 }
 
-// Cut packs a record with an instance as a head and segments. It returns the head and which segments that has, and adds the new and changed
-// segments to packed. It reads nothing from the store.
+// Cut packs r, a record with an instance, as a head and segments of the sizes in the parameter by. It returns the head and the ranges of
+// its segments, and adds the new and the changed segments to the map packed. It reads nothing from the store.
 func (c *RecordCodec) Cut(r *judge.InstanceRecord, by SegmentSizeLimits, packed map[SegmentID]string) (head string, _ segmentRanges) {
 	rest, in := *r, *r.Live
 	rest.Live = &in
@@ -69,7 +74,7 @@ func (c *RecordCodec) Cut(r *judge.InstanceRecord, by SegmentSizeLimits, packed 
 	})
 	first := o.extents[RequestList].First()
 	if list := r.Window.List(); list.Extent().Has(first) {
-		o.oldestRequests = c.packRequests(r.Key, first, list.Segment(first)) // the last head had it, or Window.Add has read it
+		o.oldestRequests = c.packRequests(r.Key, first, list.Segment(first)) // in memory: from the last head, or read by Window.Add
 	} else if o.extents[RequestList].Has(first) {
 		o.oldestRequests = packed[SegmentID{RequestList, first}]
 	}
@@ -77,7 +82,8 @@ func (c *RecordCodec) Cut(r *judge.InstanceRecord, by SegmentSizeLimits, packed 
 	return string(c.buf), o.extents
 }
 
-// join puts the segments before the steps and requests of a record that was unpacked from a head. The record reads them through from.
+// join completes r, a record that was just unpacked from a head: it puts the segments in this directory before the steps and requests that
+// the head had. The record reads them on demand, through the reader from.
 func (o *segmentDirectory) join(r *judge.InstanceRecord, from SegmentReader) {
 	from.Key, from.extents, from.oldestRequests = r.Key, o.extents, o.oldestRequests
 	h, older := &r.Live.History, uint64(o.extents[StepList].Elements)
@@ -90,8 +96,8 @@ func (o *segmentDirectory) join(r *judge.InstanceRecord, from SegmentReader) {
 	wellFormed(r.Window.Join(o.extents[RequestList], o.fingerprints, from.requests))
 }
 
-// outlineFollows announces the outline in a head. It stands where other records have the sequence number of their first step, which is
-// never 0.
+// outlineFollows is the value that announces the directory of segments in the packed head of a long record. It stands where other records
+// have the sequence number of their first step, which is never 0.
 const outlineFollows = 0
 
 func packOutline(b []byte, o *segmentDirectory) []byte {
@@ -109,7 +115,7 @@ func packOutline(b []byte, o *segmentDirectory) []byte {
 	return packText(packText(b, o.fingerprints), o.oldestRequests)
 }
 
-// outline reads the outline of a head. The caller has read outlineFollows.
+// outline reads the directory of segments from the packed head of a long record. The caller has read the 0 that announces it.
 func (d *RecordDecoder) outline() *segmentDirectory {
 	o := &segmentDirectory{}
 	for list := range o.extents {
@@ -135,8 +141,9 @@ func lastOfSegment(h *judge.StepHistory, number, length int) uint64 {
 	return h.First + uint64(e.Elements+(number+1-e.End)*length) - 1
 }
 
-// segmentHistory wraps the steps of a segment in a history, for packing and unpacking. Its sequence numbers lie above all real ones, so no
-// step finds its origin (judge.Step.Origin) in it, and each is packed with the origin's transition spelled out.
+// segmentHistory wraps the steps of a segment in a history, for packing and unpacking. A forbidden step may refer to its origin, the
+// earlier step that explains it, and a packed history leaves out the transition of an origin that it has itself. The sequence numbers of
+// this history lie above all real ones, so it has no origin, and the segment spells out each such transition.
 func segmentHistory(segment chunks.List[judge.Step]) judge.StepHistory {
 	return judge.StepHistory{First: math.MaxInt64, Steps: segments.Of(segment)}
 }

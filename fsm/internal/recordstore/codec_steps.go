@@ -29,36 +29,42 @@ const (
 	stepFlagBits = iota
 )
 
-// kindWithEvidence is added to the kind of a packed step if its order evidence and its rank offset follow its transition.
+// kindWithEvidence is a flag in the kind of a packed step. It is set if the step's transition is followed by its order evidence, and by the
+// difference between its rank and its sequence number.
 const kindWithEvidence = 1 << 3
 
-// kindWithStamp is added to the kind of a packed step if its provenance stamp follows its transition and order evidence.
+// kindWithStamp is a flag in the kind of a packed step. It is set if the step's stamp follows its transition and order evidence.
 const kindWithStamp = 1 << 4
 
-// Flags of packed order evidence. The step's judge.OrderFlags lie above them.
+// The flags in the lowest bits of the varint with which the packed order evidence of a step begins. The evidence's own flags
+// (judge.OrderFlags) lie above them.
 const (
-	// evidenceOtherSource is set if source and database follow, since they differ from those of the step before.
+	// evidenceOtherSource is set in a step's packed order evidence if the hashes of its source and its database follow. They are left out
+	// if the step before has the same ones.
 	evidenceOtherSource = 1 << iota
-	// evidenceRest is set if the rank offset follows, and perhaps the extra evidence.
+	// evidenceRest is set in a step's packed order evidence if the difference between its rank and its sequence number follows, and perhaps
+	// the evidence that few steps have, such as causes and a row version.
 	evidenceRest
 	evidenceFlagBits = iota
 )
 
-// Forms of a packed transition.
+// The two forms in which the transition of a step is packed. The first byte of the transition says which it has.
 const (
-	// transitionSpelled is followed by the old state, the action and the new state.
+	// transitionSpelled begins a packed transition that has all three names: the old state, the action and the new state.
 	transitionSpelled = iota
-	// transitionContinues leaves out the old state, which is the new state of the step before.
+	// transitionContinues begins a packed transition that leaves out the old state, since that is the new state of the step before.
 	transitionContinues
 )
 
-// Flags of a packed origin, the earlier step that explains why a step is forbidden. The origin's sequence number lies above them.
+// A packed step may have an origin, the earlier step that explains why it is forbidden. The origin begins with a varint, whose lowest bit
+// (originDeviates) says whether that step deviates itself. Its sequence number lies above that bit.
 const (
 	originDeviates = 1 << iota
 	originFlagBits = iota
 )
 
-// packHistory appends the number of steps in a history, and then the steps. The time of the first one is packed relative to beginning.
+// packHistory appends the number of steps in a history, and then the steps. The time of the first step is packed as its difference from the
+// parameter beginning.
 func packHistory(b []byte, h *judge.StepHistory, beginning int64) []byte {
 	b = binary.AppendUvarint(b, uint64(h.Len()))
 	before := &judge.Step{Time: beginning}
@@ -68,7 +74,8 @@ func packHistory(b []byte, h *judge.StepHistory, beginning int64) []byte {
 	return b
 }
 
-// unpackHistory reads packed steps into an empty history, whose First must be set. The first step's time is relative to beginning.
+// unpackHistory reads packed steps into h, an empty history whose first sequence number (First) must be set. The packed time of the first
+// step is a difference from the parameter beginning.
 func (c *RecordCodec) unpackHistory(d *RecordDecoder, h *judge.StepHistory, beginning int64) {
 	n := d.count()
 	h.Steps.Grow(n + 1)
@@ -79,7 +86,8 @@ func (c *RecordCodec) unpackHistory(d *RecordDecoder, h *judge.StepHistory, begi
 	}
 }
 
-// packStep appends the step seq of a history. before is the step before it or, for the first step, has only the time to count from.
+// packStep appends the step seq of the history h. It packs the time, old state and source relative to the parameter before, which is the
+// preceding step or, for the first step, has only the time to count from.
 func packStep(b []byte, h *judge.StepHistory, seq uint64, before *judge.Step) []byte {
 	st := h.At(seq)
 	hasEvidence := st.OrderEvidence != judge.OrderEvidence{} || st.RankOffset != 0
@@ -109,14 +117,15 @@ func packStep(b []byte, h *judge.StepHistory, seq uint64, before *judge.Step) []
 	}
 	if o := st.Origin; o != nil {
 		b = binary.AppendUvarint(b, o.GetSeq()<<originFlagBits|judge.FlagIf(o.GetDeviates(), originDeviates))
-		if o.GetSeq() < h.First || o.GetSeq() >= seq { // otherwise the origin is in this history, and has the transition
+		if o.GetSeq() < h.First || o.GetSeq() >= seq { // else the history has the origin step, and so its transition
 			b = packTransition(b, new(machine.TransitionOf(o.GetTransition())), nil)
 		}
 	}
 	return b
 }
 
-// unpackStep reads the next step of a history that has the steps before it.
+// unpackStep reads the next packed step. h has the steps that were read so far. The parameter before is the last of them or, for the first
+// step, has only the time to count from.
 func (c *RecordCodec) unpackStep(d *RecordDecoder, h *judge.StepHistory, before *judge.Step) judge.Step {
 	flags := d.uvarint()
 	above := flags >> stepFlagBits
@@ -153,7 +162,8 @@ func (c *RecordCodec) unpackStep(d *RecordDecoder, h *judge.StepHistory, before 
 	return st
 }
 
-// packEvidence appends the order evidence and the rank offset of a step. It leaves out the source if the step before has the same one.
+// packEvidence appends the order evidence of the step st, and the difference between its rank and its sequence number. It leaves out the
+// source if the preceding step, the parameter before, has the same one.
 func packEvidence(b []byte, st, before *judge.Step) []byte {
 	otherSource, rest := st.Source != before.Source || st.Database != before.Database, st.RankOffset != 0 || st.Extra != nil
 	b = binary.AppendUvarint(b, uint64(st.Flags)<<evidenceFlagBits|judge.FlagIf(otherSource, evidenceOtherSource)|judge.FlagIf(rest, evidenceRest))
@@ -240,11 +250,12 @@ func unpackRunState(d *RecordDecoder) *judge.RunState {
 
 const (
 	// stampTraced is set in the first varint of a packed stamp if the stamp ends with a trace id. The bits above it say how many steps back
-	// the same prefix is found, or are 0 if it is spelled out.
+	// there is a stamp with the same text before that id. They are 0 if that text is spelled out.
 	stampTraced = 1
-	// stampReach is how many steps back PackStamp looks for a stamp with the same prefix.
+	// stampReach is how many steps back the packing of a step's stamp looks for a stamp that differs only in its trace id, to refer to that
+	// in place of repeating the sender.
 	stampReach = 8
-	// traceDigits is the length of an id of W3C Trace Context.
+	// traceDigits is the number of hexadecimal digits in a trace id (W3C Trace Context), with which the stamp of a step may end.
 	traceDigits = 32
 )
 
@@ -256,7 +267,8 @@ var hexValues = func() (values [256]byte) {
 	return values
 }()
 
-// cutTrace splits a stamp into its prefix and the trace id with which it ends. If there is no such id, the prefix is the whole stamp.
+// cutTrace splits the stamp of a step into the trace id with which it ends, as bytes, and the prefix before that. If there is no such id,
+// found is false, and the prefix is the whole stamp.
 func cutTrace(stamp string) (prefix string, id [traceDigits / 2]byte, found bool) {
 	if len(stamp) < traceDigits {
 		return stamp, id, false
@@ -294,7 +306,8 @@ func PackStamp(b []byte, h *judge.StepHistory, seq uint64) []byte {
 	return b
 }
 
-// packedStampSize estimates the packed bytes for each stamp of a history, from the step at an index and the one before it.
+// packedStampSize estimates the average packed size of the stamps in the history h, for the cache's budget. It samples the step whose index
+// is the parameter at, and checks whether that can refer to the stamp of the step before it.
 func packedStampSize(h *judge.StepHistory, at int) int {
 	stamp := string(h.Steps.At(at).Stamp)
 	prefix := stamp[:max(0, len(stamp)-traceDigits)]

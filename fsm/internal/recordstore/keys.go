@@ -14,48 +14,56 @@ import (
 	"github.com/spexio/spex/internal/verdict/ledger"
 )
 
-// The kinds of keys in the store of a shard. A key begins with its kind, and each comment lists the parts that follow. Numbers and times
-// are big endian, so that keys sort by them. No key has the slot, so that records stay in the order of their ids (see package diskstate).
-// Besides these there is the key kv.Head, with a snapshot of the shard without its records.
+// The kinds of keys in the store of a shard. A key begins with the byte of its kind, and each comment lists the parts that follow in
+// parentheses. Numbers and times are big endian, so that keys sort by them. No key has the slot, so that records stay in the order of their
+// ids (see package diskstate). One more key, kv.Head, has a snapshot of the shard's state without its records.
 const (
-	// AffectedKind (deviation, namespace, inverted time, id) is the index of each deviation's instances, by the time of their first finding
-	// of it, the newest first. This kind and SampleKind begin at feature.Impact.
+	// AffectedKind begins the keys (deviation, namespace, inverted time, id) of the index of each deviation's instances. They are ordered
+	// by the time of the instance's first finding of that deviation, the newest first. This index and that for samples (SampleKind) exist
+	// from feature.Impact on.
 	AffectedKind = 'a'
-	// BucketKind (number) is the key of a bucket. The value has its BucketKey and its counts.
+	// BucketKind begins the key (number) under which a bucket is stored. The value has its specification version, state and flags, and the
+	// number of its records in each slot.
 	BucketKind = 'c'
-	// DueKind (bucket, namespace, time, id) is the index of instances by the earliest deadline of their rules. The value is as for
-	// UpdatedKind.
+	// DueKind begins the keys (bucket, namespace, time, id) of the index of instances by their earliest deadline that cannot be computed
+	// from the time of their last step, chiefly one of a rule. The value has the instance's incarnation and sequence number, and in a
+	// catch-all bucket its state, in the same form as for UpdatedKind.
 	DueKind = 'd'
-	// ContentsKind is a whole key. Its value has the format of the store, and the StoreMetadata without the buckets.
+	// ContentsKind is the whole key under which the store describes itself (StoreMetadata). The value has the version of its format, the
+	// number of the next bucket, the shard's slots, and how far the keys of other slots are deleted after a split.
 	ContentsKind = 'm'
-	// CreatedKind (namespace, time, id) is the index of instances by the time of their creation.
+	// CreatedKind begins the keys (namespace, time, id) of the index of instances by the time of their creation.
 	CreatedKind = 'n'
-	// SegmentKind (namespace, id, list, number) is the key of a segment of a long record. Segments have their own kind, so that a scan of
-	// the records passes over none.
+	// SegmentKind begins the key (namespace, id, history or request window, number) of a segment of a long record. Segments have their own
+	// kind of key, so that a scan of the records need not step over them.
 	SegmentKind = 'p'
-	// RecordKind (namespace, id) is the key of a record. The value is the number of its bucket, and the packed record or its head.
+	// RecordKind begins the key (namespace, id) of a record. The value is the number of its bucket, and the packed record or its head.
 	RecordKind = 'r'
-	// SampleKind (bucket, namespace, sampling hash, id) is the index of the instances whose SampleHashOf is below IndexedSampleHashes.
+	// SampleKind begins the keys (bucket, namespace, hash of the id, id) of the index that gives a fair sample of the instances, to compare
+	// with those that have a deviation. It has only the 1 in 64 instances with the lowest hashes.
 	SampleKind = 's'
-	// UpdatedKind (bucket, namespace, time, id) is the index of instances by the time of their last step. The value has the instance's
-	// incarnation, sequence number and age at that step, and in a catch-all bucket its state.
+	// UpdatedKind begins the keys (bucket, namespace, time, id) of the index of instances by the time of their last step. The value has the
+	// instance's incarnation, sequence number and age at that step, and in a catch-all bucket its state.
 	UpdatedKind = 'u'
-	// expiryKind (untimed, time, namespace, id) is the index of tombstones, in the order in which the shard forgets them.
+	// expiryKind begins the keys (flag, time, namespace, id) of the index of tombstones, in the order in which the shard forgets them. The
+	// flag sets apart the tombstones that must not be forgotten early (TombstoneExpiry.untimed).
 	expiryKind = 'x'
 )
 
-// AfterHead is a key that sorts after kv.Head, and before the keys of all kinds. The sweep after a split begins there.
+// AfterHead is a key that sorts after kv.Head, the store's first key, and before those of all records and indexes. After a split, the scan
+// that deletes the keys of the other shard's slots begins there.
 const AfterHead = kv.Head + "\x00"
 
-// StoreFormat is the version of the keys and values, among them the packed records. A change needs a new version, a reader for
-// the old one, and a feature level.
+// StoreFormat is the version of the format of a store's keys and values, among them the packed records. A change of the format needs a new
+// version, code that still reads the old one, and a feature level.
 const StoreFormat = 2
 
-// FormatWithoutSegments is the version that a store has until a record in it is cut into segments, which is at feature.Pieces or later.
+// FormatWithoutSegments is the older version of the store's format. A store keeps it until one of its records is cut into segments, which
+// happens only from feature.Pieces on.
 const FormatWithoutSegments = 1
 
-// appendNamespace appends a namespace to a key, so that keys sort as by machine.Key.Compare. It escapes zero bytes, and ends with two bytes
-// that sort before every continuation of the name.
+// appendNamespace appends a namespace to a key of the store, so that the keys sort by namespace and then by what follows. It escapes zero
+// bytes, and ends with two bytes that sort before every continuation of the name.
 func appendNamespace(b []byte, namespace string) []byte {
 	return append(append(b, strings.ReplaceAll(namespace, "\x00", "\x00\x02")...), 0, 1)
 }
@@ -79,7 +87,7 @@ func AppendRecordKey(b []byte, key machine.Key) []byte {
 	return append(appendNamespace(append(b, RecordKind), key.Namespace), key.ID...)
 }
 
-// segmentIDBytes is the length of the list and the number, which end the key of a segment.
+// segmentIDBytes is the length of the end of a segment's key: a byte that says history or request window, and the segment's number.
 const segmentIDBytes = 1 + 8
 
 // AppendSegmentKey appends the key under which a segment of an identifier's record is stored.
@@ -122,8 +130,8 @@ func IdentifierIn(key []byte) (k machine.Key, ok bool) {
 	return machine.Key{Namespace: namespace, ID: string(rest[between:])}, true
 }
 
-// TimeIndexPrefix names a range of index keys that differ only in their time and id: those of one kind, bucket and namespace. The keys of
-// CreatedKind have no bucket, and those of SampleKind have the sampling hash as their time.
+// TimeIndexPrefix names a range of index keys that differ only in their time and id: those of one index (Kind), bucket and namespace. The
+// index by creation time has no buckets, and the index for samples has a hash of the id in place of the time.
 type TimeIndexPrefix struct {
 	Kind      byte
 	bucket    uint32
@@ -141,8 +149,9 @@ func (x TimeIndexPrefix) appendKey(b []byte, at int64, id string) []byte {
 	return append(appendTime(x.appendPrefix(b), at), id...)
 }
 
-// IndexEntry is what a key of an index and its value say about an instance. At is the time in the key. Only UpdatedKind and DueKind have a
-// value, with Incarnation and Seq, and in a catch-all bucket State. CreatedAt is right only for UpdatedKind and CreatedKind.
+// IndexEntry is what one key of an index, with its value, says about an instance. At is the time in the key. Only the indexes by last step
+// and by deadline give Incarnation and Seq, and in a catch-all bucket State. CreatedAt is right only in the indexes by last step and by
+// creation time.
 type IndexEntry struct {
 	ID               string
 	At, CreatedAt    int64
@@ -150,7 +159,8 @@ type IndexEntry struct {
 	State            string
 }
 
-// appendIndexValue appends the value of an instance's keys of UpdatedKind and DueKind. It has the state only for a catch-all bucket.
+// appendIndexValue appends the value that an instance has in the indexes by last step and by deadline: its incarnation, its sequence
+// number, its age at its last step and, if its bucket is a catch-all, its state.
 func appendIndexValue(b []byte, s *RecordIndexSummary, catchAll bool) []byte {
 	b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, s.Incarnation), s.Seq), s.At-s.CreatedAt)
 	if catchAll {
@@ -165,14 +175,16 @@ type StoredRecord struct {
 	Packed string
 }
 
-// StoredRecordOf decodes the value of a key of RecordKind into a copy. It panics with ErrMalformed if the bucket's number overflows.
+// StoredRecordOf splits the value under which a record is stored into the number of its bucket and a copy of the packed record. It panics
+// with ErrMalformed if that number overflows.
 func StoredRecordOf(value []byte) StoredRecord {
 	bucket, n := binary.Uvarint(value)
 	wellFormed(n >= 0)
 	return StoredRecord{uint32(bucket), string(value[n:])}
 }
 
-// ListCursor is the sort key of an instance in a list, and so also says where the next page begins. In a list by id, At is 0.
+// ListCursor is the sort key of an instance in a list, and so also says where the next page begins. At is the time by which the list is
+// ordered, or 0 in a list by id.
 type ListCursor struct {
 	At int64
 	ID string
@@ -186,19 +198,22 @@ func (c ListCursor) Compare(o ListCursor) int {
 	return strings.Compare(c.ID, o.ID)
 }
 
-// Two indexes serve the diagnosis of a deviation. AffectedKind lists its instances. SampleKind gives a fair sample of all instances to
-// compare them with, at a cost that does not grow with their number: each id has a sampling hash, and a sample is the instances with the
-// lowest hashes. The newest instances, or the first by id, would differ from the affected ones in their senders' releases by age alone.
+// Two indexes serve the diagnosis of a deviation. One lists its instances (AffectedKind). The other (SampleKind) gives a fair sample of all
+// instances to compare them with, at a cost that does not grow with their number: a sample is the instances whose ids have the lowest
+// hashes. A sample of the newest instances, or of the first by id, would mislead: by their age alone, they would come from other releases
+// of the senders than the affected ones.
 
 const (
-	// SampleHashes is the number of values of the sampling hash. Only instances with a hash below IndexedSampleHashes are in its index.
+	// SampleHashes is the number of values of the hash of instance ids by which fair samples of instances are drawn, the lowest first. Only
+	// instances with a hash below IndexedSampleHashes are in the index for samples.
 	SampleHashes        = 1 << 32
 	IndexedSampleHashes = SampleHashes / 64
-	// deviationDigits is the length of the id of a deviation.
+	// deviationDigits is the length of a deviation's id in hexadecimal digits, as it stands in the keys of the index of its instances.
 	deviationDigits = 2 * ledger.IDBytes
 )
 
-// SampleHashOf returns the sampling hash of an instance's id, which is below SampleHashes. A sample has the instances with the lowest ones.
+// SampleHashOf returns the 32-bit hash of an instance's id by which fair samples of instances are drawn. A sample has the instances with
+// the lowest hashes.
 func SampleHashOf(id string) int64 { return int64(xxhash.Sum64String(id) >> 32) }
 
 // AppendAffectedPrefix appends the prefix of all keys in the index of one deviation's instances. deviation is the deviation's id.
@@ -208,7 +223,8 @@ func AppendAffectedPrefix(b []byte, namespace, deviation string) []byte {
 	return appendNamespace(append(append(b, AffectedKind), id[:]...), namespace)
 }
 
-// AppendAffectedKey appends the key of an instance in the index of a deviation's instances. The keys sort as by ListCursor.Compare.
+// AppendAffectedKey appends the key of an instance in the index of a deviation's instances. cursor has the instance's id and the time of
+// its first finding of the deviation. The keys sort as lists do: later times first, then by id.
 func AppendAffectedKey(b []byte, namespace, deviation string, cursor ListCursor) []byte {
 	return append(appendTime(AppendAffectedPrefix(b, namespace, deviation), ^cursor.At), cursor.ID...)
 }

@@ -6,27 +6,31 @@ import (
 	"github.com/spexio/spex/internal/storage/kv/reserve"
 )
 
-// Below feature.Pieces, as during an upgrade, a record is one value however long it is. Only then does a shard borrow memory, from a
-// reserve that the shards of a node share.
+// Below feature.Pieces, as during an upgrade, long records are not cut into segments, so a record may be too large for the cache. Only then
+// does a shard borrow memory, from a reserve that the shards of a node share.
 //
-// A record that would take much of the cache stays open in borrowed memory. It then counts neither for the limits of the cache nor as
-// unwritten bytes, so its steps cause no packing and no checkpoint. It is written by the checkpoints that truncate the Raft log.
+// A record that would take much of the cache stays open in memory from that reserve. It then counts neither against the cache's budget nor
+// among the unwritten bytes that trigger a checkpoint, so its steps cause no packing and no checkpoint. It is written by the checkpoints
+// that truncate the Raft log.
 
-// An open record borrows memory if it takes a quarter of the cache, but never below minBorrowed bytes, and always from alwaysBorrowed on.
+// An open record that is not cut into segments borrows its memory from a reserve of the node if it would take a quarter of the cache. It
+// never does so below minBorrowed bytes, and always from alwaysBorrowed bytes on.
 const minBorrowed, alwaysBorrowed = 64 << 10, 1 << 20
 
-// oversizedOpenRecords tracks the records that are too large for the cache, and stay open in memory that the shard has borrowed from its node.
+// oversizedOpenRecords tracks the records that are too large for the cache, and stay open in memory that the shard has borrowed from a
+// reserve of its node. That happens only below feature.Pieces, when long records are not cut into segments.
 type oversizedOpenRecords struct {
 	Loan    *reserve.Loan
 	records []*CacheEntry
-	// bytes is the sum of CacheEntry.borrowed.
+	// bytes is the memory that all these records together have borrowed from the node's reserve.
 	bytes int
-	// lastWantedAt is the time of the last shortage in the reserve (Loan.WantedAt) that the shard has acted on.
+	// lastWantedAt is when the node's reserve of memory had last refused a loan to any shard, as of this shard's last check. A newer
+	// refusal makes the shard give back the memory of its unused records.
 	lastWantedAt int64
 }
 
-// resize asks the loan for the bytes that a record takes now, and reports whether the record has them. With 0 bytes, or after a refusal,
-// the record gives back all that it had.
+// resize changes the memory that the record of c borrows from the node's reserve to the given bytes, and reports whether the record has
+// them. With 0 bytes, or if the reserve refuses, the record gives back all that it had. now is the time of the current log entry.
 func (b *oversizedOpenRecords) resize(c *CacheEntry, bytes int, now int64) bool {
 	others := b.bytes - c.borrowed
 	if bytes > 0 && b.Loan.Resize(others+bytes, now) {
@@ -44,14 +48,15 @@ func (b *oversizedOpenRecords) resize(c *CacheEntry, bytes int, now int64) bool 
 	return false
 }
 
-// releaseAll gives back all borrowed memory. The cache must have dropped the records that used it.
+// releaseAll gives all memory that the oversized records have borrowed back to the node's reserve. The cache must have dropped them.
 func (b *oversizedOpenRecords) releaseAll() {
 	b.Loan.Resize(0, 0)
 	b.records, b.bytes = nil, 0
 }
 
-// recordsToClose returns the records that should give their memory back: those that had long been unused when the reserve last refused a
-// loan to any shard. If cuts is set, long records are cut and need no loan, so it returns all.
+// recordsToClose returns the oversized records that should be packed, to give their borrowed memory back to the node's reserve. If the
+// reserve has refused a loan to any shard since the last call, these are the records that had long been unused by then. If cuts is set, the
+// cache cuts long records into segments and needs no loan, so it returns all.
 func (b *oversizedOpenRecords) recordsToClose(cuts bool) (list []*CacheEntry) {
 	if cuts {
 		return slices.Clone(b.records)
@@ -69,8 +74,8 @@ func (b *oversizedOpenRecords) recordsToClose(cuts bool) (list []*CacheEntry) {
 	return list
 }
 
-// borrow takes the openSize bytes of an open record from the loan if the record is too large for the cache or has borrowed before, and
-// reports whether the loan covers it.
+// borrow keeps an oversized open record outside the cache's budget, by borrowing its openSize bytes from a reserve of the node. It does so
+// if the record of c is too large for the cache or is borrowing already, and reports whether the reserve has lent the memory.
 func (rc *RecordCache) borrow(c *CacheEntry, openSize int) bool {
 	had := c.borrowed > 0
 	needs := !rc.CutsLongRecords && openSize >= min(max(rc.Limit/4, minBorrowed), alwaysBorrowed)
@@ -78,11 +83,11 @@ func (rc *RecordCache) borrow(c *CacheEntry, openSize int) bool {
 		return false
 	}
 	if rc.Borrowing.resize(c, openSize, rc.Now) {
-		c.Packed = "" // it would double the memory
+		c.Packed = "" // keeping the packed form too would double the memory
 		return true
 	}
 	if had && c.Open != nil {
-		rc.setOpen(c, c.Open) // Shrink must find it again
+		rc.setOpen(c, c.Open) // list it among the open records again, so that the cache can pack it
 	}
 	return false
 }

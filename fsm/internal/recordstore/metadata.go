@@ -11,22 +11,26 @@ import (
 )
 
 // StoreMetadata describes what the store of a shard holds: its buckets, and the slots whose records belong to the shard. Its methods read
-// the store, and skip the records of other slots. Buckets is replaced, never changed, so a reader may keep a copy without the lock.
+// the store, and skip the records of other slots. Its map of buckets is replaced, never changed, so a reader may keep a copy of the struct
+// without the lock.
 type StoreMetadata struct {
 	// Buckets has the buckets that are not empty, by number. nextBucket is the number that the next new bucket gets.
 	Buckets    map[uint32]*IndexBucket
 	nextBucket uint32
-	// Slots has the slots that the shard owns. After a split, the store has keys of other slots too, until a sweep has deleted them.
-	// SweepFrom is the key at which the sweep goes on. It is empty if there is nothing to sweep.
+	// Slots has the slots that the shard owns. After a split, the store has keys of other slots too, until a scan in the background, the
+	// sweep, has deleted them. SweepFrom is the key at which that scan goes on. It is empty if there is nothing to delete.
 	Slots     machine.Slots
 	SweepFrom string
-	// Obsolete is set if all records in the store are out of date, so that the next checkpoint must clear it. There are no buckets then.
+	// Obsolete is set if all records in the store are out of date, as when a restore begins, so that the next checkpoint must clear the
+	// store. There are no buckets then.
 	Obsolete bool
-	// HasSegments is set once a record was stored as a head and segments. From then on the store has the version StoreFormat.
+	// HasSegments is set once a record was stored as a head and segments. From then on the store declares the newer version of its format
+	// (StoreFormat), which releases that know no segments refuse.
 	HasSegments bool
 }
 
-// Pair returns the key and value under which the format of the store and this description are stored. The buckets have their own keys.
+// Pair returns the key and value under which this metadata is stored, with the version of the store's format. The buckets are left out,
+// since each has its own key.
 func (c *StoreMetadata) Pair() kv.Pair {
 	b := []byte{FormatWithoutSegments}
 	if c.HasSegments {
@@ -38,8 +42,8 @@ func (c *StoreMetadata) Pair() kv.Pair {
 	return kv.Pair{Key: []byte{ContentsKind}, Value: append(b, c.SweepFrom...)}
 }
 
-// Load fills c from a store. value is what the store has under ContentsKind, as made by Pair. For an unknown format, the error wraps
-// feature.ErrNewer.
+// Load fills c from value, the stored form of the metadata (under the key ContentsKind), and reads the buckets from store. If the store has
+// a format that this release does not know, the error wraps feature.ErrNewer.
 func (c *StoreMetadata) Load(store kv.Reader, value string) (err error) {
 	defer CatchMalformed(&err, "the list of contents")
 	d := RecordDecoder{value}
@@ -65,8 +69,8 @@ func (c *StoreMetadata) Load(store kv.Reader, value string) (err error) {
 	return err
 }
 
-// Narrow restricts the contents to the given slots, as after a split. The records of other slots stay in the store, but are neither counted
-// nor read any more.
+// Narrow reduces the slots that the shard owns to the given ones, as after a split, and counts the buckets again. The records of other
+// slots stay in the store, but are neither counted nor read any more.
 func (c *StoreMetadata) Narrow(slots machine.Slots) {
 	buckets := map[uint32]*IndexBucket{}
 	for number, old := range c.Buckets {
@@ -77,8 +81,9 @@ func (c *StoreMetadata) Narrow(slots machine.Slots) {
 	c.Buckets, c.Slots = buckets, slots
 }
 
-// ScanIndex calls visit for the shard's instances in the index range x whose times are from first through last, until it returns false. The
-// entry is valid only during the call. The caller defers CatchMalformed.
+// ScanIndex calls visit for each of the shard's instances in x, a range of an index, until visit returns false. The parameters first and
+// last bound the times in the keys, inclusively, and backward begins with the latest. The argument of visit is valid only during the call.
+// The caller defers CatchMalformed, since a malformed key or value panics.
 func (c *StoreMetadata) ScanIndex(store kv.Reader, x TimeIndexPrefix, first, last int64, backward bool, visit func(*IndexEntry) bool) error {
 	if first > last {
 		return nil
@@ -103,8 +108,8 @@ func (c *StoreMetadata) ScanIndex(store kv.Reader, x TimeIndexPrefix, first, las
 	})
 }
 
-// Read returns the stored record of each of the keys, which must be in order. It is zero if there is none, or if the key is of another
-// slot.
+// Read returns the stored record of each identifier in keys, which must be sorted. A result is zero if the identifier has no record, or
+// lies in a slot that the shard does not own.
 func (c *StoreMetadata) Read(store kv.Reader, keys []machine.Key) ([]StoredRecord, error) {
 	values := make([]StoredRecord, len(keys))
 	err := c.Visit(store, keys, func(i int, value []byte) { values[i] = StoredRecordOf(value) })
@@ -114,8 +119,8 @@ func (c *StoreMetadata) Read(store kv.Reader, keys []machine.Key) ([]StoredRecor
 	return values, nil
 }
 
-// Visit calls found with the index and the stored value of each of the keys that has a record in the shard's slots. The keys must be in
-// order. It may call found concurrently, and value is valid only during the call.
+// Visit reads the stored records of the identifiers in keys, which must be sorted. For each that has a record in the shard's slots, it
+// calls found with the position in keys and the stored value. It may call found concurrently, and value is valid only during the call.
 func (c *StoreMetadata) Visit(store kv.Reader, keys []machine.Key, found func(i int, value []byte)) error {
 	if len(c.Buckets) == 0 {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/spexio/spex/internal/storage/kv"
 )
 
-// PinnedRecords has all records of a shard at one point in time, for a snapshot: a pinned view of the store, and packed copies of the changed
-// records, which override it. It needs no lock.
+// PinnedRecords has all records of a shard at one point in time, for a snapshot of the shard: a view of the store that later writes do not
+// affect, and packed copies of the changed records, which override it. It needs no lock.
 type PinnedRecords struct {
 	StoreMetadata
 	stored  kv.View
@@ -20,7 +20,8 @@ type PinnedRecords struct {
 	sorting, closing sync.Once
 }
 
-// packedRecord is a packed record or head with its identifier and its unwritten segments. packed is empty if the record was removed.
+// packedRecord is one record of a snapshot of the shard before it is decoded: its identifier, its packed form or head, and its segments
+// that the store lacks. packed is empty if the record was removed.
 type packedRecord struct {
 	key      machine.Key
 	packed   string
@@ -41,10 +42,11 @@ func (rc *RecordCache) Pin() (*PinnedRecords, error) {
 	return v, nil
 }
 
-// Release unpins the store. It may be called more than once.
+// Release closes the pinned view of the store, so that the store can free the old data. It may be called more than once.
 func (v *PinnedRecords) Release() { v.closing.Do(func() { _ = v.stored.Close() }) }
 
-// Each calls visit for each record in the order of the keys, until visit returns an error. A nil view has no records.
+// Each calls visit for each pinned record, with all its segments read, in the order of the identifiers, until visit returns an error. A nil
+// receiver has no records.
 func (v *PinnedRecords) Each(visit func(*judge.InstanceRecord) error) error {
 	if v == nil {
 		return nil

@@ -14,7 +14,7 @@ import (
 )
 
 // WriteBack takes the records that were changed at one point in time to the store, in one atomic batch with their index keys, their
-// segments and the counts of their buckets. So the indexes always agree with the stored records. Only one is under way at a time.
+// segments and the counts of their buckets. So the indexes always agree with the stored records. A shard has only one under way at a time.
 //
 // The caller calls RecordCache.Freeze and Prepare, writes Batch to the store, and calls Finish. Only Freeze and Finish need the shard's
 // lock, so log entries are applied in between. For example, if an order was paid before Freeze, the batch replaces its record, and moves
@@ -24,43 +24,48 @@ type WriteBack struct {
 	// Cache is the cache whose records are written.
 	Cache   *RecordCache
 	changes []recordWrite
-	// contents describes the store before the write, and from Prepare on the store after it.
+	// contents is the store's metadata, with its buckets: at first as it is before this write, and once the batch is prepared, as it will
+	// be afterwards.
 	contents StoreMetadata
-	// deltas has the changes to the buckets, by number.
+	// deltas says, by bucket number, how this write changes each bucket that gains or loses records.
 	deltas map[uint32]*bucketDelta
-	// bucketNumbers has the number of each bucket by its key.
+	// bucketNumbers finds the number of the bucket with a given specification version, state and flags, to put each written record into it.
 	bucketNumbers map[BucketKey]uint32
-	// Batch is what the caller writes to the store. Prepare fills it.
+	// Batch has all keys and values of this write. Prepare fills it, and the caller writes it to the store.
 	Batch kv.Batch
-	// free is the unused rest of a block of memory for the batch's keys and values.
+	// free is the unused rest of a block of memory from which the batch's keys and values are cut, to save an allocation for each.
 	free []byte
 }
 
-// recordWrite is one changed record in a WriteBack, as it was at Freeze. If packed and prefixed are both empty, the record is to be
-// deleted.
+// recordWrite is one changed record that a checkpoint writes, as it was when the checkpoint began. If it has no packed form (packed and
+// prefixed are both empty), the record is to be deleted.
 type recordWrite struct {
 	cached *CacheEntry
 	packed string
-	// prefixed is the result of packWithPrefix. It stands in for packed if the record is in borrowed memory.
+	// prefixed is the packed record after some free bytes for the number of its bucket, so that the store can take it without a copy. It is
+	// used in place of the field packed, and only for a record that is too large for the cache.
 	prefixed []byte
 	segments *CachedSegments
-	// summary is what the indexes are to have; Prepare sets its bucket. before is what they have so far.
+	// summary has the values under which the indexes are to list the record after this write; its bucket is chosen when the batch is
+	// prepared. before has the values under which they list it so far.
 	summary RecordIndexSummary
 	before  recordIndexFields
-	// ended is set if an instance was removed since the last write, so that an erasure must clear the older values from the files.
+	// ended is set if an instance of the identifier was removed since the record was last written. An erasure must then clear the record's
+	// older values from the store's files too.
 	ended bool
 }
 
-// bucketDelta is how a WriteBack changes one bucket.
+// bucketDelta is how the records that a checkpoint writes change one bucket.
 type bucketDelta struct {
-	// bySlot has the change in the number of records for each slot.
+	// bySlot has the change in the number of the bucket's records for each slot.
 	bySlot map[uint16]int
-	// earliest is the earliest time in the keys that the bucket's indexes get. Finish lowers the bucket's floors to it.
+	// earliest is the earliest time in the index keys that this write adds for the bucket. After the write, the timers' scans of the bucket
+	// must begin no later than that.
 	earliest int64
 }
 
-// Freeze begins a WriteBack of the records that are changed now, and packs them. The WriteBack before it must have finished. The caller
-// holds the lock for writing.
+// Freeze begins to write the records that are changed at this moment: it packs them into a new WriteBack, which later changes do not
+// affect. The previous WriteBack must have finished. The caller holds the lock for writing.
 func (rc *RecordCache) Freeze() *WriteBack {
 	w := &WriteBack{Cache: rc, contents: rc.StoreMetadata, changes: make([]recordWrite, len(rc.Changed))}
 	for i, c := range rc.Changed {
@@ -76,7 +81,8 @@ func (rc *RecordCache) Freeze() *WriteBack {
 	return w
 }
 
-// Prepare fills Batch with the records, the changes to the indexes and buckets, and the pairs in more. It needs no lock.
+// Prepare fills the batch (Batch) that the caller then writes to the store: the changed records, the changes to the indexes and buckets,
+// and any further pairs that the caller passes. It needs no lock.
 func (w *WriteBack) Prepare(more ...kv.Pair) {
 	w.Batch = kv.Batch{Clear: w.contents.Obsolete, Pairs: append(make([]kv.Pair, 0, 4*len(w.changes)+8), more...)}
 	buckets := make(map[uint32]*IndexBucket, len(w.contents.Buckets))
@@ -100,8 +106,8 @@ func (w *WriteBack) Prepare(more ...kv.Pair) {
 	slices.SortFunc(w.Batch.Pairs, func(a, b kv.Pair) int { return bytes.Compare(a.Key, b.Key) })
 }
 
-// Finish tells the cache that the store has the batch. The records that have not changed again since Freeze may be evicted from now on. The
-// caller holds the lock for writing.
+// Finish tells the cache that the store has written the batch. The records that have not changed again since the WriteBack began may be
+// evicted from now on. The caller holds the lock for writing.
 func (w *WriteBack) Finish() {
 	rc := w.Cache
 	rc.StoreMetadata = w.contents
@@ -132,7 +138,8 @@ func (w *WriteBack) Finish() {
 	rc.Shrink()
 }
 
-// Flush writes the changed records while the caller holds the lock. That is no checkpoint: the store cannot be opened at it.
+// Flush writes all changed records to the store at once, while the caller holds the lock. It leaves out the shard's other state, so this is
+// no checkpoint: the shard cannot begin there after a crash.
 func (rc *RecordCache) Flush() error {
 	w := rc.Freeze()
 	w.Prepare()
@@ -189,7 +196,8 @@ func (w *WriteBack) addRecord(c *recordWrite) {
 	}
 }
 
-// addSegments adds the unwritten segments of a record to the batch, and deletes the stored segments that the record has dropped.
+// addSegments adds to the batch the segments of a long record that the store lacks, and deletions of the stored segments that the record no
+// longer has.
 func (w *WriteBack) addSegments(c *recordWrite) {
 	segments := c.segments
 	keyOf := func(id SegmentID) []byte { return w.keep(AppendSegmentKey(w.allocate(0), c.cached.Key, id)) }
@@ -209,7 +217,8 @@ func (w *WriteBack) addSegments(c *recordWrite) {
 	w.contents.HasSegments = true
 }
 
-// addAffectedKeys adds to the batch how an instance's keys change in the index of each deviation's instances (AffectedKind).
+// addAffectedKeys adds to the batch the changes of one instance's keys in the index of each deviation's instances. The parameter old has
+// the instance's deviations as they are stored, and the parameter now as they are to be written.
 func (w *WriteBack) addAffectedKeys(key machine.Key, old, now *recordIndexFields) {
 	if old.Deviations == now.Deviations {
 		return
@@ -227,7 +236,8 @@ func (w *WriteBack) addAffectedKeys(key machine.Key, old, now *recordIndexFields
 	addUnshared(now, old, []byte{})
 }
 
-// indexKey returns the key of a record with the fields f in the index of a kind, or nil if that index does not have the record.
+// indexKey returns the key that a record has in the index that kind names, or nil if that index does not list the record. key is the
+// record's identifier, and f has its indexed values.
 func (w *WriteBack) indexKey(kind byte, key machine.Key, f *recordIndexFields) []byte {
 	at := f.At
 	switch {
@@ -248,7 +258,8 @@ func (w *WriteBack) indexKey(kind byte, key machine.Key, f *recordIndexFields) [
 	return w.keep(TimeIndexPrefix{kind, f.bucket, key.Namespace}.appendKey(w.allocate(0), at, key.ID))
 }
 
-// allocate returns an empty slice with capacity for n bytes and a usual key. The caller appends to it, and passes the result to keep.
+// allocate returns an empty slice for a key or value of the batch, from a shared block of memory, with capacity for n bytes and a usual
+// key. The caller appends to it, and passes the result to the method keep, which reserves those bytes.
 func (w *WriteBack) allocate(n int) []byte {
 	if n += 512; cap(w.free) < n {
 		w.free = make([]byte, 0, max(n, min(256<<10, 256*len(w.changes))))
@@ -256,7 +267,8 @@ func (w *WriteBack) allocate(n int) []byte {
 	return w.free
 }
 
-// keep reserves the bytes that were appended to a slice from allocate, so that the next allocation does not overwrite them.
+// keep reserves the bytes of b, a key or value that was built in the batch's shared block of memory (allocate), so that the next one does
+// not overwrite them. It returns b without spare capacity.
 func (w *WriteBack) keep(b []byte) []byte {
 	if len(b) <= cap(w.free) {
 		w.free = w.free[len(b):len(b)]
@@ -264,7 +276,7 @@ func (w *WriteBack) keep(b []byte) []byte {
 	return slices.Clip(b)
 }
 
-// deltaOf returns the changes to a bucket so far, for the caller to add to.
+// deltaOf returns what this write changes so far in the bucket with the given number, for the caller to add to.
 func (w *WriteBack) deltaOf(bucket uint32) *bucketDelta {
 	delta := w.deltas[bucket]
 	if delta == nil {
