@@ -25,15 +25,16 @@ func (c *Catalog) Holders() []auth.Holder {
 	return c.holders.All()
 }
 
-// HoldersChanged returns the log index at which a token or the grants of a certificate last changed, or the index of the snapshot that was
-// restored since. A caller that caches holders can tell by it when to read them again.
+// HoldersChanged returns the log index at which a token or the roles of a certificate last changed, or the index of the Raft snapshot that
+// the catalog has loaded since. A caller that caches tokens and roles can tell by it when to read them again.
 func (c *Catalog) HoldersChanged() uint64 {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	return c.holdersChanged
 }
 
-// applyPutToken stores a new token, or the grants of a certificate. A repetition changes nothing.
+// applyPutToken stores a new token for authentication, or the roles that are granted to a client certificate. principal is the caller who
+// creates it. A repetition changes nothing.
 func (c *Catalog) applyPutToken(p *statev1.PutToken, principal string) machine.Result {
 	t := p.GetToken()
 	if t.GetId() == "" {
@@ -54,7 +55,8 @@ func (c *Catalog) applyPutToken(p *statev1.PutToken, principal string) machine.R
 	return c.success(0, true)
 }
 
-// applyRevokeToken removes a token, or the grants of a certificate. An unknown id changes nothing.
+// applyRevokeToken removes a token for authentication, or the roles that were granted to a client certificate. An unknown id changes
+// nothing.
 func (c *Catalog) applyRevokeToken(r *statev1.RevokeToken) machine.Result {
 	existed := c.holders.Delete(r.GetId())
 	if existed {
@@ -63,7 +65,8 @@ func (c *Catalog) applyRevokeToken(r *statev1.RevokeToken) machine.Result {
 	return c.success(0, existed)
 }
 
-// Changes lists up to limit records of the audit log for which wanted returns true, the newest first. more is set if there are others.
+// Changes lists up to limit records of the audit log for which the function wanted returns true, the newest first. The result more is set
+// if further records match.
 func (c *Catalog) Changes(limit int, wanted func(*callers.Change) bool) (list []callers.Change, more bool) {
 	c.machine.Mu.RLock()
 	log := c.changes
@@ -71,8 +74,8 @@ func (c *Catalog) Changes(limit int, wanted func(*callers.Change) bool) (list []
 	return log.Newest(limit, wanted)
 }
 
-// recordChange adds a record to the audit log if a caller changed something with the command, and puts that record into the command's
-// result res. Commands that a node sends by itself get no record.
+// recordChange adds a record to the audit log if a user has changed something with the applied command cmd, and puts that record into the
+// command's result res. Commands that a node sends by itself get no record.
 func (c *Catalog) recordChange(cmd *statev1.Command, res machine.Result) {
 	done, ok := res.Value.(*CatalogResult)
 	if !ok || !done.Changed || c.machine.Level < feature.Callers {

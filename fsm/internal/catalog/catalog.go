@@ -30,19 +30,22 @@ import (
 // One goroutine calls Apply and Restore. The other exported methods take the lock, and any goroutine may call them. The unexported methods
 // expect their caller to hold it.
 type Catalog struct {
-	// machine has the lock that guards all fields, and the index, time and feature level of the entry that is being applied.
+	// machine applies the catalog's Raft log entries. It has the lock that guards all fields of the catalog, and the index, time and
+	// feature level of the log entry that is being applied.
 	machine machine.EntryLoop
 
 	clusterID, clusterName string
-	// shards is the number of shards, replicas how many nodes should hold each, and featureLevel the level that the cluster has taken.
+	// shards is the number of shards, and replicas how many nodes should hold each. featureLevel is the version of the machines' behaviour
+	// that the cluster has switched to.
 	shards, replicas, featureLevel uint32
 	settings                       settings.Settings
-	// reports is the catalog's own report log. It has the deviations that violate a specification only together with others.
+	// reports is the catalog's own feed of events for users, like the one of each shard. It tells of deviations that are harmless alone,
+	// but violate a specification together with others.
 	reports reports.Log
-	// slots has the ranges of slots with their shards. The ranges are in order and cover 0 to ring.Slots-1. The
-	// slice is replaced, never changed.
+	// slots says which shard owns each range of slots. The ranges are in order and cover all slots, 0 to ring.Slots-1. The slice is
+	// replaced, never changed.
 	slots []*statev1.SlotRange
-	// shardOf has the shard of each slot, for look-ups.
+	// shardOf has the id of the shard that owns each slot, indexed by slot, so that routing an identifier needs no search.
 	shardOf []uint32
 	nodes   sorted.Tree[*statev1.Node]
 	// placements says which nodes hold each shard. It is indexed by shard id - 1, and is replaced, never changed.
@@ -50,15 +53,17 @@ type Catalog struct {
 	// specs has all versions of all specifications, and models the model of each. Both are ordered by namespace, name and version.
 	specs  sorted.Tree[*specVersion]
 	models sorted.Tree[*specVersionModel]
-	// holders has the tokens and certificates that may call the cluster, by id. holdersChanged is the index of the last entry that changed
-	// one; it is not part of the replicated state.
+	// holders has the tokens and certificates with which callers authenticate to the cluster, by id. holdersChanged is the index of the
+	// last log entry that changed one of them, and tells caches when to read them again. That index is not part of the replicated state.
 	holders        callers.Holders
 	holdersChanged uint64
 	// changes is the audit log: the records of who changed what, the oldest first.
 	changes callers.Log
-	// notes has the state of the tasks of the catalog's leader, by name.
+	// notes has what the background tasks of the catalog's leader save, by name, so that the next leader can go on. The task that sends
+	// notifications is one of them.
 	notes notes.Notes
-	// decisions has the triage of deviations, and when each specification was deleted. It is empty before feature.Triage.
+	// decisions has the triage of deviations (known or fixed, and the owner), and when each specification was deleted. It is empty below
+	// the feature level feature.Triage.
 	decisions  triageDecisions
 	watermarks watermarkTable
 	memos      sourceMemos
@@ -83,16 +88,16 @@ func New() *Catalog {
 	}
 }
 
-// Apply applies the data of one log entry and returns a result for each of its commands. The value of a result is a *CatalogResult, or nil
-// for Lead, StageChunk and a refused command. An error means that this build cannot apply the entry, and that the replica must stop before
-// it diverges.
+// Apply applies the data of one log entry and returns a result for each of its commands. The value of a result is a *CatalogResult. It is
+// nil for a refused command, and for the commands Lead (a leader's term begins) and StageChunk (a part of a large upload). An error means
+// that this build cannot apply the entry, and that the replica must stop before it diverges.
 func (c *Catalog) Apply(index uint64, data []byte) ([]machine.Result, error) {
 	return c.machine.ApplyEntry(index, data, catalogCommandHandler{c})
 }
 
-// CatalogResult says what a command did that the catalog did not refuse. It is the value of the results that Catalog.Apply returns.
+// CatalogResult describes the effect of a command that the catalog has accepted. Catalog.Apply returns one for each such command.
 type CatalogResult struct {
-	// Index is the log index of the command's entry.
+	// Index is the index of the log entry that carried the command.
 	Index uint64
 	// Version is a number whose meaning depends on the command:
 	//   - the version of the specification for ApplySpecification, IntroduceSpecification, DeleteSpecification, RetireSpecification and
@@ -104,27 +109,30 @@ type CatalogResult struct {
 	//   - the revision of the restore for BeginRestore and EndRestore, and of the stored memo for SetMemo.
 	// It is 0 for all other commands.
 	Version uint64
-	// Changed reports whether the command changed the state.
+	// Changed reports whether the command changed the catalog's state. It is false for most repeated commands.
 	Changed bool
-	// Added counts the transitions that an import, an acceptance or IntroduceSpecification added to the model.
-	// Removed counts those that an import or FinishSeal removed from it.
+	// Added counts the transitions that the command added to a model: by importing them, by accepting deviations, or by introducing a
+	// version of a specification. Removed counts the transitions that an import or the end of a seal took out of the model.
 	Added, Removed int
-	// Restored is set when IntroduceSpecification restored an earlier version with the same definition.
+	// Restored is set if the command introduced a definition that an earlier version of the specification has. New instances then get that
+	// version again, and no new one is made.
 	Restored bool
 	// Change is the record that the command added to the audit log, or nil if it added none.
 	Change *callers.Change
 }
 
-// success returns the result of a command that the catalog did not refuse. The arguments become Version and Changed of its CatalogResult.
+// success returns the result of an accepted command. changed says whether the command changed the catalog. version is the number that the
+// command answers with, such as the version of a specification, or 0 if it has none.
 func (c *Catalog) success(version uint64, changed bool) machine.Result {
 	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: version, Changed: changed}}
 }
 
-// catalogCommandHandler is the adapter through which machine.EntryLoop applies commands to a catalog. It keeps the methods that the loop needs out
-// of the catalog's exported API.
+// catalogCommandHandler is the adapter through which machine.EntryLoop applies commands to a catalog. It keeps the methods that the loop
+// needs out of the catalog's exported API.
 type catalogCommandHandler struct{ catalog *Catalog }
 
-// Supports reports whether a command may be in the catalog's log. Catalog.applyCommand must handle every command that it accepts.
+// Supports reports whether a command is of a kind that the catalog applies, and so may be in its log. The switch that dispatches commands
+// (Catalog.applyCommand) must handle each of these kinds.
 func (catalogCommandHandler) Supports(cmd *statev1.Command) bool {
 	switch cmd.GetKind().(type) {
 	case *statev1.Command_FormCluster, *statev1.Command_RegisterNode, *statev1.Command_MarkShardFormed,
@@ -143,10 +151,10 @@ func (catalogCommandHandler) Supports(cmd *statev1.Command) bool {
 	return false
 }
 
-// Begin is called before the commands of an entry are applied. The catalog has nothing to prepare.
+// Begin is called before the commands of a log entry are applied. The catalog has nothing to prepare.
 func (catalogCommandHandler) Begin([]*statev1.Command) {}
 
-// Apply applies one command to the catalog, and adds it to the audit log if a caller changed something with it.
+// Apply applies one command to the catalog. If the command came from a user and changed something, Apply adds it to the audit log.
 func (h catalogCommandHandler) Apply(cmd *statev1.Command) machine.Result {
 	c := h.catalog
 	res := c.applyCommand(cmd)
@@ -154,10 +162,11 @@ func (h catalogCommandHandler) Apply(cmd *statev1.Command) machine.Result {
 	return res
 }
 
-// End is called after the commands of an entry are applied. The catalog has nothing to finish.
+// End is called after the commands of a log entry are applied. The catalog has nothing to finish.
 func (catalogCommandHandler) End() {}
 
-// applyCommand passes a command to the method that applies its kind. It panics for a command that catalogCommandHandler.Supports does not accept.
+// applyCommand passes a command to the method that applies its kind. It panics for a kind that does not belong in the catalog's log; a log
+// entry with such a command is refused earlier (catalogCommandHandler.Supports).
 func (c *Catalog) applyCommand(cmd *statev1.Command) machine.Result {
 	if res, done := c.applyRecoveryCommand(cmd); done {
 		return res
@@ -226,21 +235,23 @@ func (c *Catalog) applyCommand(cmd *statev1.Command) machine.Result {
 	panic("Supports accepts a command that Catalog.applyCommand does not handle")
 }
 
-// Applied returns the log index of the last applied entry.
+// Applied returns the index of the last log entry that the catalog has applied.
 func (c *Catalog) Applied() uint64 { return c.machine.Applied() }
 
-// Time returns the time of the last applied entry. Apply uses no other clock.
+// Time returns the catalog's clock: the time of the last log entry that it has applied. Applying an entry uses no other clock.
 func (c *Catalog) Time() time.Time { return c.machine.Time() }
 
-// LedTerm returns the newest Raft term whose Lead command the catalog has applied. A leader proposes that command when its term begins.
+// LedTerm returns the newest Raft term whose leader has announced itself in the applied part of the catalog's log. A leader does so with
+// the command Lead when its term begins, and may serve requests once it has applied that command.
 func (c *Catalog) LedTerm() uint64 { return c.machine.LedTerm() }
 
 // Cluster has the identity and the settings of the cluster.
 type Cluster struct {
 	ID, Name string
-	// Shards is the number of shards, Replicas how many nodes should hold each, and FeatureLevel the level that the cluster has taken.
+	// Shards is the number of shards, and Replicas how many nodes should hold each. FeatureLevel is the version of the machines' behaviour
+	// that the cluster has switched to.
 	Shards, Replicas, FeatureLevel uint32
-	// In Settings, 0 stands for the default value.
+	// Settings has the cluster-wide settings, such as how long request ids are remembered. A field that is 0 stands for its default.
 	Settings settings.Settings
 }
 
@@ -251,8 +262,8 @@ func (c *Catalog) Cluster() Cluster {
 	return Cluster{ID: c.clusterID, Name: c.clusterName, Shards: c.shards, Replicas: c.replicas, FeatureLevel: c.featureLevel, Settings: c.settings}
 }
 
-// applyForm stores the identity, the settings, the nodes and the placement of a new cluster. Once the catalog
-// has a cluster, applyForm refuses any other one.
+// applyForm applies the command that founds a cluster: it stores the cluster's identity, settings and nodes, and the placement of its
+// replicas. Once the catalog belongs to a cluster, a repetition changes nothing, and a command with another cluster id is refused.
 func (c *Catalog) applyForm(cmd *statev1.FormCluster) machine.Result {
 	switch c.clusterID {
 	case "":
@@ -289,8 +300,8 @@ func (c *Catalog) applyForm(cmd *statev1.FormCluster) machine.Result {
 	return c.success(0, true)
 }
 
-// placementsComplete reports whether the list has one placement for each shard, in the order of the shards, and
-// each placement has a replica.
+// placementsComplete reports whether placements says for each of the shards 1 to shards, in that order, which nodes hold it, and names at
+// least one node for each.
 func placementsComplete(placements []*statev1.ShardPlacement, shards uint32) bool {
 	for i, p := range placements {
 		if p.GetShard() != uint32(i+1) || len(p.GetReplicas()) == 0 {
@@ -339,8 +350,8 @@ func (c *Catalog) Settings() settings.Settings {
 	return c.settings
 }
 
-// applySettings changes the cluster settings for which the command has a value, and keeps the others. If the result would be invalid, it
-// changes none.
+// applySettings changes the cluster settings for which the command has a value, and keeps the others. If the new settings would be invalid,
+// it refuses the command and changes none.
 func (c *Catalog) applySettings(cmd *statev1.ChangeSettings) machine.Result {
 	next := c.settings
 	for _, f := range []struct {
@@ -372,8 +383,8 @@ func (c *Catalog) applySettings(cmd *statev1.ChangeSettings) machine.Result {
 	return c.success(0, changed)
 }
 
-// Note returns what a task of the catalog's leader has kept under a name, nil if there is nothing. The caller must not
-// change it.
+// Note returns the state that a background task of the catalog's leader has saved under a name, or nil if there is none. The caller must
+// not change it.
 func (c *Catalog) Note(name string) []byte {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -393,15 +404,15 @@ func (c *Catalog) applyKeepNote(n *statev1.Note) machine.Result {
 	return c.success(0, changed)
 }
 
-// Reports lists up to limit reports that match the filter, beginning after the report with the id after. The catalog's reports are about
-// deviations that violate a specification only together. reports.Log.Page has the rules of paging.
+// Reports lists up to limit reports from the catalog's feed that match the filter and have an id above the parameter after. These reports
+// tell of deviations that violate a specification only together. A page may be short although more reports follow; its field More says so.
 func (c *Catalog) Reports(after uint64, filter reports.Filter, limit int) reports.Page {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	return c.reports.Page(after, filter, limit)
 }
 
-// LastReport returns the id of the newest report, 0 if there was none yet.
+// LastReport returns the id of the newest report in the catalog's feed of joint deviations, or 0 if there was none yet.
 func (c *Catalog) LastReport() uint64 {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()

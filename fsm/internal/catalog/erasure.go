@@ -14,20 +14,21 @@ import (
 const (
 	// maxPendingErasures bounds the erasures that some shard has yet to confirm. The catalog refuses further ones.
 	maxPendingErasures = 100
-	// notificationsNoteName names the note in which the task that sends notifications keeps its state, an encoded statev1.NotifyState.
+	// notificationsNoteName is the name under which the task that notifies users of deviations saves its state in the catalog. That state
+	// is an encoded statev1.NotifyState.
 	notificationsNoteName = "notifications"
 )
 
-// Erasures returns the number of the newest erasure that all shards have confirmed, and the later erasures in their
-// order. The caller must not change them.
+// Erasures returns the number of the newest erasure that all shards have confirmed, and the later erasures, which some shard has yet to
+// confirm, the oldest first. The caller must not change them.
 func (c *Catalog) Erasures() (finished uint64, pending []*statev1.PendingErasure) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	return c.machine.LastErasure.Number, c.erasures
 }
 
-// Erased returns the number of the newest erasure that the catalog has finished, and the last log entry that may still name something
-// erased.
+// Erased returns the number of the newest erasure that the catalog has finished, and the index of the last entry of its log that may still
+// name an erased instance. Nodes must purge the log up to that entry.
 func (c *Catalog) Erased() machine.ErasureMark { return c.machine.Erased() }
 
 // applyErase begins an erasure, which is pending until every shard has confirmed it. The erasure's number is above all earlier ones, and at
@@ -49,8 +50,8 @@ func (c *Catalog) applyErase(e *statev1.Erasure) machine.Result {
 	return c.success(next.Erasure.Number, true)
 }
 
-// confirmErasures records that a shard has applied all erasures up to the number through, and finishes each erasure that all shards have
-// then confirmed. It reports whether any erasure was waiting for this confirmation.
+// confirmErasures records that a shard has applied all erasures whose number is at most the parameter through, and finishes each erasure
+// that all shards have then confirmed. It reports whether any erasure was waiting for this confirmation.
 func (c *Catalog) confirmErasures(shard uint32, through uint64) (changed bool) {
 	var left []*statev1.PendingErasure
 	for _, p := range c.erasures {
@@ -85,7 +86,8 @@ func (c *Catalog) finishErasure(erasure *statev1.Erasure) {
 	c.eraseNotifications(e)
 }
 
-// eraseReviewReasons takes erased identifiers out of the reasons that people gave in the reviews and in the history of a model.
+// eraseReviewReasons takes erased identifiers out of the free text in which people gave their reasons for accepting or rejecting
+// transitions of the model m. It also does so in the model's history of such events.
 func eraseReviewReasons(e machine.IdentifierEraser, m *specVersionModel) {
 	for _, r := range m.reviews.Items() {
 		if reason := e.EraseInText(r.reason); reason != r.reason {
@@ -103,21 +105,23 @@ func eraseReviewReasons(e machine.IdentifierEraser, m *specVersionModel) {
 	}
 }
 
-// eraseNotifications takes erased identifiers out of the state that the task which sends notifications keeps in the catalog. That cannot be
-// left to the task, which may not run any longer. If the rewritten state is too large for a note, it is dropped.
+// eraseNotifications takes erased identifiers out of the state that the task which sends notifications saves in the catalog. That cannot be
+// left to the task, which may not run any longer. If the rewritten state exceeds the size limit of a note, all of it is deleted.
 func (c *Catalog) eraseNotifications(e machine.IdentifierEraser) {
 	state := &statev1.NotifyState{}
 	if proto.Unmarshal(c.notes.Get(notificationsNoteName), state) != nil {
 		return
 	}
 	for _, t := range state.GetTopics() {
-		if t.GetNamespace() != e.Namespace && t.GetNamespace() != "" { // a topic without a namespace sums up the others, of any namespace
+		// A topic is a recurring fault that users are notified of. One without a namespace sums up other topics, of any namespace.
+		if t.GetNamespace() != e.Namespace && t.GetNamespace() != "" {
 			continue
 		}
 		for _, seen := range []*statev1.Seen{t.GetSeen(), t.GetMessage().GetSeen()} {
 			if e.HasID(seen.GetLastInstance()) {
 				seen.LastInstance, seen.Finding = machine.ErasedID, ""
-			} else if seen != nil && (e.IsQuotedIn(seen.Finding) || e.Ended && t.GetRule() != "") { // only shards know which instances have ended
+			} else if seen != nil && (e.IsQuotedIn(seen.Finding) || e.Ended && t.GetRule() != "") {
+				// An erasure may cover the values of all ended instances. Only shards know which these are, so every rule's text goes.
 				seen.Finding = ""
 			}
 		}
@@ -125,15 +129,15 @@ func (c *Catalog) eraseNotifications(e machine.IdentifierEraser) {
 			t.Explanation = ""
 		}
 	}
-	value, _ := proto.MarshalOptions{Deterministic: true}.Marshal(state) // never fails: it was decoded
+	value, _ := proto.MarshalOptions{Deterministic: true}.Marshal(state) // a message that was decoded can be encoded
 	if _, tooLarge := c.notes.Keep(&statev1.Note{Name: notificationsNoteName, Value: value}); tooLarge != nil {
-		_, _ = c.notes.Keep(&statev1.Note{Name: notificationsNoteName}) // a removal never fails
+		_, _ = c.notes.Keep(&statev1.Note{Name: notificationsNoteName}) // storing an empty note deletes it, and never fails
 	}
 }
 
-// checkOvertakenByErasure reports whether an erasure has finished since the current command was made. known is the number of the newest
-// erasure that the command's author knew. An overtaken command may name an erased instance, so the method also records that the nodes must
-// purge the log up to the current entry.
+// checkOvertakenByErasure reports whether an erasure has finished since the command that is being applied was made. The parameter known is
+// the number of the newest erasure that the command's author knew. Such a command may name an erased instance, so the method then also
+// records that the nodes must purge the catalog's log up to the current entry.
 func (c *Catalog) checkOvertakenByErasure(known uint64) bool {
 	if known >= c.machine.LastErasure.Number {
 		return false

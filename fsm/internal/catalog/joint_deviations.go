@@ -17,26 +17,28 @@ import (
 
 // jointJudgementProgress records how far the catalog's leader has judged the deviations of all shards together, for one model.
 //
-// The leader judges the deviations one by one, in the order in which they reached the catalog. Each deviation up to judgedThrough has its
-// judgement, and none of the pending ones violates the specification together with those before it. This holds for one version of the
-// model: once the model changes, the leader judges all deviations again.
+// The leader judges the deviations one by one, in the order in which they reached the catalog. Each deviation up to the position
+// judgedThrough has its judgement, and none of the pending ones violates the specification together with those before it. This holds for
+// one version of the model: once the model changes, the leader judges all deviations again.
 //
 // For example, one shard reports paid --[ship]-> sent. That is harmless, since sent is only another name for the terminal state shipped, so
 // it becomes pending. Another shard reports sent --[pay]-> paid. That is harmless alone, since the model never reaches sent. But together
 // they let an order be paid twice, so the second is reported, and does not become pending.
 type jointJudgementProgress struct {
-	// modelVersion is the version of the model for which the other fields are valid.
+	// modelVersion is the version of the model against which the deviations were judged. Once the model has another version, the other
+	// fields are outdated.
 	modelVersion uint64
-	// judgedThrough is the arrival number (deviationQueueEntry.order) of the last deviation that was judged, 0 if none was.
+	// judgedThrough is the number of the last deviation that was judged, or 0 if none was. The deviations of a model are numbered from 1,
+	// in the order in which they reached the catalog.
 	judgedThrough uint64
-	// pending has up to machine.MaxPending deviations that, taken together, do not violate the specification. pendingVersion counts the
-	// additions to pending.
+	// pending has the deviations that were found harmless so far: taken together, they do not violate the specification. It has at most
+	// machine.MaxPending. pendingVersion counts the additions to it, so that a judgement against an older set is recognised as outdated.
 	pending        versioned.Set
 	pendingVersion uint64
 }
 
-// currentJoint returns how far the deviations were judged together under the current version of the model. After a change of the model,
-// that is a fresh value in which nothing is judged.
+// currentJoint returns how far the catalog's leader has judged the model's deviations together, under the current version of the model. If
+// the model has changed since the last judgement, it returns a fresh value in which nothing is judged.
 func (m *specVersionModel) currentJoint() jointJudgementProgress {
 	if m.joint.modelVersion == m.version && !m.joint.pending.IsZero() {
 		return m.joint
@@ -44,23 +46,23 @@ func (m *specVersionModel) currentJoint() jointJudgementProgress {
 	return jointJudgementProgress{modelVersion: m.version, pending: versioned.NewSet()}
 }
 
-// JointTask has the deviations from one model that the catalog's leader must judge next, and the data that the
-// judgements depend on.
+// JointTask is a batch of work for the catalog's leader: the next deviations from one model, each of which it must judge together with the
+// earlier, harmless ones. It has the data that these judgements depend on.
 type JointTask struct {
-	// Definition is the specification with which the model is compared.
+	// Definition is the specification whose behaviour the model must still have when the deviations are added to it.
 	Definition *typesv1.Specification
-	// ModelVersion and PendingVersion are the versions of the model and of its pending deviations. The judgements
-	// must name both.
+	// ModelVersion and PendingVersion are the versions of the model and of its set of pending deviations when the task was made. Each
+	// judgement must name both, so that the catalog can ignore it if either has changed meanwhile.
 	ModelVersion, PendingVersion uint64
-	// Pending has the deviations that were found harmless so far. Each deviation in Next is judged together with them.
+	// Pending has the deviations that were found harmless so far. Each new deviation is judged together with them.
 	Pending []model.Transition
-	// Next has the deviations to judge, in the order of their arrival. It is empty when all were judged.
+	// Next has the deviations to judge, in the order in which they reached the catalog. It is empty when all were judged.
 	Next []model.Transition
 }
 
-// JointTask returns at most limit deviations of a version that the catalog's leader must judge next, and reports false if there are none.
-// Only deviations from a sealed model are judged: the version of a learning model keeps changing, and each version would need new
-// judgements. Nor is there a task for a specification that is its own model, since each of its steps is looked up by itself.
+// JointTask returns the next deviations, at most limit, that the catalog's leader must judge together for a version of a specification. It
+// reports false if there are none. Only deviations from a sealed model are judged: a learning model keeps changing, and each change would
+// need new judgements. Nor is there a task for a specification that is its own model, since each of its steps is looked up by itself.
 func (c *Catalog) JointTask(key machine.SpecKey, limit int) (JointTask, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -77,10 +79,10 @@ func (c *Catalog) JointTask(key machine.SpecKey, limit int) (JointTask, bool) {
 	return task, len(task.Next) > 0
 }
 
-// Judge decides for each deviation in task.Next, in order, whether it violates the specification together with the pending deviations.
-// checker must have version task.ModelVersion of the model. If a deviation does not violate the specification, Judge adds it to the pending
-// deviations before it judges the next one; the catalog does the same when it applies the judgements. Judge may take long. The judgements
-// depend only on the task and the checker.
+// Judge decides for each new deviation of the task, in order, whether it violates the specification together with the pending (so far
+// harmless) deviations. checker compares the model with the specification, and must have version task.ModelVersion of the model. A harmless
+// deviation counts as pending when the next one is judged; the catalog does the same when it applies the judgements. Judge may take long.
+// The judgements depend only on the task and the checker.
 //
 // Judge calls stop before every comparison of a model with the specification. Once stop returns true, it returns the judgements that are
 // complete.
@@ -107,7 +109,7 @@ func (task JointTask) Judge(stop func() bool, checker *model.Checker) []*typesv1
 		}
 		j.Verdict = notEquivalent
 		if checker.Decide(t).Verdict != stillEquivalent {
-			continue // t violates the specification without other deviations, and the judgement of its step explains why
+			continue // the deviation t violates the specification alone, which the verdict of its step already explains
 		}
 		j.Joint = true
 		with := findCulprits(stop, checker, pending, t)
@@ -129,9 +131,9 @@ const (
 	notEquivalent   = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
 )
 
-// findCulprits returns a minimal set of pending deviations with which t violates the specification: if any one of them is left out, t does
-// not violate it. It tries to leave out ever smaller parts of pending. It returns nil if the search needs more than maxCulpritChecks
-// comparisons, if the set has more than maxCulprits deviations, or if stop returns true.
+// findCulprits returns a minimal subset of the pending deviations with which the deviation t violates the specification: if any one of them
+// is left out, t is harmless. It tries to leave out ever smaller parts of the list. It gives up and returns nil if it needs too many
+// comparisons of model and specification (maxCulpritChecks), if the subset is too large (maxCulprits), or if stop returns true.
 func findCulprits(stop func() bool, checker *model.Checker, pending []model.Transition, t model.Transition) []model.Transition {
 	set := pending
 	checks := 0
@@ -146,7 +148,8 @@ func findCulprits(stop func() bool, checker *model.Checker, pending []model.Tran
 				set, removed = rest, true
 			} else {
 				start += size
-				if needed++; needed > maxCulprits { // each part that the violation needs has at least one culprit
+				// The violation vanishes without this part of the deviations, so the part has at least one that the result must name.
+				if needed++; needed > maxCulprits {
 					return nil
 				}
 			}
@@ -161,12 +164,13 @@ func findCulprits(stop func() bool, checker *model.Checker, pending []model.Tran
 }
 
 const (
-	// maxCulpritChecks and maxCulprits limit the search for the deviations that cause a joint violation (findCulprits): how often it may
-	// compare a model with its specification, and how many deviations it may name.
+	// maxCulpritChecks and maxCulprits limit the search for the earlier deviations together with which a new one violates its
+	// specification: how often the search may compare a model with the specification, and how many deviations it may name.
 	maxCulpritChecks, maxCulprits = 256, 16
 )
 
-// violatesWith reports whether the deviation t violates the specification once the transitions in with are added to the checker's model.
+// violatesWith reports whether the deviation t violates the specification once other transitions, the parameter with, are added to the
+// checker's model.
 func violatesWith(checker *model.Checker, with []model.Transition, t model.Transition) bool {
 	if len(with) > 0 {
 		checker = checker.With(with)
@@ -174,8 +178,9 @@ func violatesWith(checker *model.Checker, with []model.Transition, t model.Trans
 	return checker.Decide(t).Verdict == notEquivalent
 }
 
-// explainJointViolation returns the sentence that tells a person why t is allowed alone, but not together with the deviations in with. If
-// with is empty, as when the search for them gave up, the sentence gives only pending, the number of all pending deviations.
+// explainJointViolation returns the sentence that tells a person why the deviation t is allowed alone, but not together with certain
+// earlier deviations, the parameter with. If that list is empty, because they could not be singled out, the sentence only says how many
+// harmless deviations came before t, which is the parameter pending.
 func explainJointViolation(checker *model.Checker, t model.Transition, with []model.Transition, pending int) string {
 	if len(with) == 0 {
 		return fmt.Sprintf("%s is allowed by itself, but not together with the %d deviations that came before it.", t, pending)
@@ -218,9 +223,10 @@ func (c *Catalog) applyJointJudgement(j *statev1.JudgeDeviation) machine.Result 
 	return c.success(progress.pendingVersion, true)
 }
 
-// reportJoint adds a report to the catalog's own log if a deviation violates its specification only together with others. No shard could
-// report that, since the others may be on different shards. old and judged are the deviation before and after its new judgement. A change
-// of the model has all deviations judged again, so there is no second report if the previous judgement had the same result.
+// reportJoint adds a report to the catalog's own feed if a deviation violates its specification only together with others. No shard could
+// report that, since the others may be on different shards. The parameters old and judged are the deviation before and after its new
+// judgement. A change of the model has all deviations judged again, so there is no second report if the previous judgement had the same
+// result.
 func (c *Catalog) reportJoint(m *specVersionModel, old, judged *machine.DeviationStats) {
 	if !judged.Joint.GetJoint() || old.Joint.GetJoint() {
 		return
@@ -246,19 +252,20 @@ func (c *Catalog) Joint(key machine.SpecKey, t model.Transition) *typesv1.JointJ
 	return nil
 }
 
-// deviationQueueEntry is an entry of the index that lists the deviations of a model in the order in which the catalog received them.
+// deviationQueueEntry is one deviation of a model in the queue from which the catalog's leader takes them for the joint judgement. The
+// queue has the order in which the catalog received them.
 type deviationQueueEntry struct {
-	// order is the arrival number of the deviation. The numbers of a model begin at 1.
+	// order is the position of the deviation among those of its model, in the order in which they reached the catalog, from 1.
 	order      uint64
 	transition model.Transition
 }
 
-// newArrivals returns an empty index of deviations by their arrival numbers.
+// newArrivals returns an empty queue for the deviations of a model, sorted by the order in which they reach the catalog.
 func newArrivals() sorted.Tree[deviationQueueEntry] {
 	return machine.NewTree(func(a, b deviationQueueEntry) bool { return a.order < b.order })
 }
 
-// addDeviation adds a deviation that m.deviations does not have yet, and gives it the next arrival number.
+// addDeviation adds a deviation that the model does not list yet, and puts it at the end of the queue for the joint judgement.
 func (m *specVersionModel) addDeviation(d *machine.DeviationStats) {
 	m.lastOrder++
 	d.Order = m.lastOrder
@@ -266,7 +273,7 @@ func (m *specVersionModel) addDeviation(d *machine.DeviationStats) {
 	m.arrivals.Set(deviationQueueEntry{d.Order, d.T})
 }
 
-// removeDeviation removes the deviation with the given transition, and reports whether there was one.
+// removeDeviation removes the deviation with the transition t from those that the model lists, and reports whether there was one.
 func (m *specVersionModel) removeDeviation(t model.Transition) bool {
 	d, ok := m.deviations.Delete(&machine.DeviationStats{T: t})
 	if ok {
@@ -275,8 +282,8 @@ func (m *specVersionModel) removeDeviation(t model.Transition) bool {
 	return ok
 }
 
-// unjudged lists up to limit deviations that await their joint judgement, in the order of their arrival. through is the arrival number of
-// the last deviation that was judged.
+// unjudged lists up to limit deviations that await their joint judgement, in the order in which they reached the catalog. They are numbered
+// in that order, and the parameter through is the number of the last one that was judged.
 func (m *specVersionModel) unjudged(through uint64, limit int) []model.Transition {
 	var list []model.Transition
 	m.arrivals.Ascend(deviationQueueEntry{order: through + 1}, func(a deviationQueueEntry) bool {

@@ -18,48 +18,52 @@ import (
 // specVersionModel is the model of one version of a specification: the transitions that its instances are known to take. With it go the
 // deviations that shards have reported, people's reviews, and the progress of a seal or of the version's retirement.
 //
-// A transition of the model is never rejected, and a transition outside it is never accepted. Nor is a transition of the model among the
-// deviations, except a forbidden one that the model has learned, until the seal.
+// No transition of the model has a rejection by a person, and no transition outside it has an acceptance. Nor is a transition of the model
+// listed as a deviation, with one exception: a forbidden transition that the model has learned stays listed until the model is sealed.
 //
 // For example, a model learns unpaid --[pay]-> paid and paid --[ship]-> shipped, and is sealed. A step unpaid --[ship]-> shipped then adds
-// a deviation. If a person accepts it, the transition moves from deviations to content, and version and modeRevision increase.
+// a deviation. If a person accepts it, the transition is no longer a deviation but part of the model, which gets a new version.
 //
 // Unlike most values in the catalog, a model is changed in place. A snapshot copies it, but shares its slices, which are therefore
 // replaced, never changed.
 type specVersionModel struct {
 	key machine.SpecKey
-	// mode says whether the model is absent, learning, sealing or sealed. modeRevision increases with each change of mode, and also when a
-	// sealed model gets a new version. Shards acknowledge each revision.
+	// mode says whether the model is absent, learning, sealing or sealed. modeRevision increases with each change of mode, and also when
+	// the transitions of a sealed model change. Shards acknowledge each revision, so the catalog knows when all of them have followed.
 	mode         typesv1.ModelMode
 	modeRevision uint64
-	// content has the transitions of the model. Each change of content increases version.
+	// content has the transitions of the model. version counts the changes to them, and is not the version of the specification.
 	content versioned.Set
 	version uint64
-	// deviations has the transitions with which steps deviated, up to machine.MaxDeviations. When the model gains one of these transitions,
-	// the catalog removes it from deviations.
+	// deviations has the transitions that shards have reported as deviating, up to machine.MaxDeviations. A transition leaves this set when
+	// it is added to the model.
 	deviations sorted.Tree[*machine.DeviationStats]
-	// arrivals indexes deviations by their order of arrival, and is computed from them. lastOrder is the arrival number of the latest one.
+	// arrivals lists the model's deviations in the order in which they reached the catalog, in which they are judged together. It is
+	// derived from the deviations, which are numbered in that order. lastOrder is the last number that was given.
 	arrivals  sorted.Tree[deviationQueueEntry]
 	lastOrder uint64
-	// joint says how far the deviations were judged together. It may be outdated: read it with currentJoint.
+	// joint says how far the catalog's leader has judged the deviations together. It is outdated once the model has changed, so read it
+	// with the method currentJoint, which allows for that.
 	joint jointJudgementProgress
-	// sealDeadline is when the leader aborts the seal in progress, in Unix nanoseconds. It is 0 if there is no such seal.
+	// sealDeadline is when the catalog's leader aborts the model's seal unless it has completed, in Unix nanoseconds. It is 0 if no seal is
+	// in progress.
 	sealDeadline int64
-	// awaitsFinishSeal is set if only the command FinishSeal completes the seal in progress. Otherwise the seal is complete once the last
-	// shard has acknowledged it.
+	// awaitsFinishSeal is set if the seal in progress waits until the catalog's leader has checked the learned model and sent the command
+	// FinishSeal. Otherwise the seal is complete once the last shard has acknowledged it.
 	awaitsFinishSeal bool
-	// acknowledged lists the shards that have applied the current mode revision in their own logs, sorted.
+	// acknowledged lists, sorted, the shards which have confirmed that they have applied the current revision of the model's mode.
 	acknowledged []uint32
 	// lastRemovalVersion is the newest version of the model that removed transitions, 0 for none. A shard whose copy is older needs all
 	// transitions, and not only the added ones.
 	lastRemovalVersion uint64
-	// reviews has the acceptances and rejections of transitions by people.
+	// reviews has people's decisions about transitions: accepted into the model, or rejected as wrong.
 	reviews sorted.Tree[*transitionReview]
-	// unreviewed counts the deviations that have no review, and accepted counts the acceptances. nextExpiry is when the next acceptance
-	// ends, 0 for never. recount computes all three from deviations and reviews.
+	// unreviewed counts the deviations that nobody has accepted or rejected, and accepted counts the accepted transitions. nextExpiry is
+	// when the next temporary acceptance ends, in Unix nanoseconds, or 0 if there is none. All three are derived, by the method recount.
 	unreviewed, accepted int
 	nextExpiry           int64
-	// retiring is set once the catalog retires the version. droppedByShards lists the shards that have dropped it, sorted.
+	// retiring is set once the catalog has begun to remove this version of the specification. droppedByShards lists, sorted, the shards
+	// that have deleted their copy of the version since.
 	retiring        bool
 	droppedByShards []uint32
 	// history has the newest MaxModelEvents events of the model, such as imports, seals and reviews, the oldest first.
@@ -76,8 +80,8 @@ func newVersionModel(key machine.SpecKey) *specVersionModel {
 	}
 }
 
-// setMode puts the model into a mode and begins a new mode revision, which every shard must acknowledge anew. It does so even if the mode
-// stays the same. It ends a seal in progress.
+// setMode puts the model into a mode, such as learning or sealed, and begins a new revision of the mode, which every shard must acknowledge
+// anew. It does so even if the mode stays the same. It ends a seal in progress.
 func (m *specVersionModel) setMode(mode typesv1.ModelMode) {
 	m.mode, m.acknowledged, m.sealDeadline, m.awaitsFinishSeal = mode, nil, 0, false
 	m.modeRevision++
@@ -86,16 +90,17 @@ func (m *specVersionModel) setMode(mode typesv1.ModelMode) {
 	}
 }
 
-// renewRevision begins a new mode revision of a sealed model whose version has changed. Each shard acknowledges
-// the revision once it uses the new version.
+// renewRevision is called when the transitions of the model change. If the model is sealed, it begins a new revision of the mode, which
+// each shard acknowledges once it uses the changed model.
 func (m *specVersionModel) renewRevision() {
 	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
 		m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
 	}
 }
 
-// dropLearnedDeviations is called when a model is sealed. It removes the deviations that are forbidden transitions which the model has
-// learned and still has: the seal makes them a regular part of it. The shards do the same with their own deviations.
+// dropLearnedDeviations is called when a model is sealed. A learning model also learns transitions that the specification forbids, and
+// lists them as deviations. The seal makes those that it still has a regular part of it, so this method takes them off that list. The
+// shards do the same with their own deviations.
 func (m *specVersionModel) dropLearnedDeviations() {
 	for _, d := range m.deviations.Items() {
 		if d.Verdict == typesv1.Verdict_VERDICT_OK && m.content.Has(d.T) {
@@ -105,8 +110,8 @@ func (m *specVersionModel) dropLearnedDeviations() {
 	m.recount()
 }
 
-// addTransition adds a transition to the model, and removes the deviation and the rejection that the transition may have. version is the
-// first version of the model with it.
+// addTransition adds a transition to the model. If the transition was listed as a deviation, or a person had rejected it, that is removed.
+// The parameter version is the first version of the model that has the transition.
 func (m *specVersionModel) addTransition(t model.Transition, version uint64) {
 	m.content.Add(t, version)
 	r := m.review(t)
@@ -118,8 +123,8 @@ func (m *specVersionModel) addTransition(t model.Transition, version uint64) {
 	}
 }
 
-// removeTransitions removes transitions from the model, together with their reviews. version is the first version of the model without
-// them.
+// removeTransitions removes transitions from the model, together with people's acceptances of them. The parameter version is the first
+// version of the model without them.
 func (m *specVersionModel) removeTransitions(list []model.Transition, version uint64) {
 	for _, t := range list {
 		m.content.Remove(t)
@@ -129,10 +134,10 @@ func (m *specVersionModel) removeTransitions(list []model.Transition, version ui
 	m.recount()
 }
 
-// firstModel returns the model with which a new version of a specification begins. It has the transitions that intro takes over from the
-// model of the previous version and, if the specification is its own model, the transitions of the specification. It is sealed in the
-// latter case, or if the previous model is. Otherwise it learns, unless there is no previous model and the definition demands one: then it
-// is absent.
+// firstModel returns the model with which a new version of a specification begins. intro has the new definition, and the transitions to
+// take over from the model of the previous version. The new model has these and, if the specification is its own model, the transitions of
+// the specification. It is sealed in the latter case, or if the previous model is. Otherwise it learns, unless there is no previous model
+// and the definition demands one: then it is absent.
 func (c *Catalog) firstModel(key machine.SpecKey, intro *statev1.Introduction) *specVersionModel {
 	m, def := newVersionModel(key), intro.GetSpecification()
 	mode := typesv1.ModelMode_MODEL_MODE_LEARNING
@@ -165,8 +170,9 @@ func (c *Catalog) firstModel(key machine.SpecKey, intro *statev1.Introduction) *
 // hasInitialisation reports whether the model has a transition that begins an instance, that is, one that leaves the empty state.
 func (m *specVersionModel) hasInitialisation() bool { return m.content.Leaves("") }
 
-// carryOverAcceptances copies the acceptances that intro names from the model of the previous version to the new model m, and adds their
-// transitions to m. Each keeps its owner, its reason and its expiry.
+// carryOverAcceptances keeps people's acceptances of deviating transitions valid in a new version of a specification. It copies those that
+// the introduction intro lists from the model of the previous version to the new model m, and adds their transitions to m. Each keeps its
+// owner, its reason and its expiry.
 func (c *Catalog) carryOverAcceptances(m *specVersionModel, intro *statev1.Introduction) {
 	before, ok := c.models.Get(&specVersionModel{key: machine.SpecKey{Namespace: m.key.Namespace, Name: m.key.Name, Version: intro.GetFromVersion()}})
 	if !ok {
@@ -188,8 +194,9 @@ func (c *Catalog) carryOverAcceptances(m *specVersionModel, intro *statev1.Intro
 	m.recount()
 }
 
-// FirstModelContent returns the content and the mode of the model with which the version key would begin if intro were applied. It is for
-// dry runs, and does not change the catalog.
+// FirstModelContent returns the transitions and the mode of the model with which a new version of a specification would begin. key names
+// that version, and intro has its definition and what it takes over from the previous model. It is for dry runs, and does not change the
+// catalog.
 func FirstModelContent(c *Catalog, key machine.SpecKey, intro *statev1.Introduction) (*statev1.ModelContent, typesv1.ModelMode) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -202,8 +209,8 @@ func FirstModelContent(c *Catalog, key machine.SpecKey, intro *statev1.Introduct
 	return &statev1.ModelContent{Version: m.version, Transitions: m.content.Between(0, m.version), Accepted: m.acceptances()}, m.mode
 }
 
-// applyImportModel adds transitions to the model of the newest version of a specification and, if the import says so, removes all others.
-// An absent model becomes learning or sealed. A model that is being sealed refuses the import.
+// applyImportModel adds transitions that a user supplies to the model of the newest version of a specification and, if the command says so,
+// removes all others. An absent model becomes learning or sealed, as the command says. A model that is being sealed refuses the import.
 func (c *Catalog) applyImportModel(cmd *statev1.ImportModel, principal string) machine.Result {
 	content := &statev1.ModelImport{}
 	if err := c.machine.Stage.Load(cmd.GetPayload(), content); err != nil {
@@ -249,7 +256,8 @@ func (c *Catalog) applyImportModel(cmd *statev1.ImportModel, principal string) m
 			m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
 		}
 	case typesv1.ModelMode_MODEL_MODE_SEALED:
-		// A changed model needs a new mode revision, which each shard acknowledges once it uses the new version.
+		// The import has changed a sealed model. Setting the mode again begins a new revision, which each shard acknowledges once it uses
+		// the changed model.
 		if changed {
 			m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
 		}
@@ -274,7 +282,7 @@ func (c *Catalog) latestModel(namespace, name string) (*specVersionModel, *refus
 	return m, nil
 }
 
-// transitionsNotIn lists the transitions of the model that the given list does not have.
+// transitionsNotIn returns the transitions of the model that are not in the given list.
 func (m *specVersionModel) transitionsNotIn(list []*typesv1.Transition) []model.Transition {
 	given := make(map[model.Transition]bool, len(list))
 	for _, t := range list {
@@ -283,8 +291,8 @@ func (m *specVersionModel) transitionsNotIn(list []*typesv1.Transition) []model.
 	return slices.DeleteFunc(m.content.Through(m.version), func(t model.Transition) bool { return given[t] })
 }
 
-// applyChangeMode begins the seal of a learning model, or lets a model learn, which aborts a seal in progress. It changes nothing if the
-// command names a mode revision that is not the current one.
+// applyChangeMode begins the seal of a learning model, or lets a model learn, which aborts a seal in progress. The command may name the
+// revision of the mode that its sender has seen, and then changes nothing if the model has another one.
 func (c *Catalog) applyChangeMode(cmd *statev1.ChangeModelMode, principal string) machine.Result {
 	m, ok := c.models.Get(&specVersionModel{key: machine.SpecKeyOf(cmd.GetSpec())})
 	if !ok {
@@ -320,8 +328,9 @@ func (c *Catalog) applyChangeMode(cmd *statev1.ChangeModelMode, principal string
 	return c.success(m.modeRevision, true)
 }
 
-// applyShardReport stores what a shard tells the catalog: the transitions that it has learned, its new deviations, the mode revisions and
-// erasures that it has applied, and the retiring versions that it has dropped. A shard may send the same item twice.
+// applyShardReport stores what a shard tells the catalog: the transitions that it has learned, its new deviations, the changes of models'
+// modes and the erasures that it has applied, and the retiring versions of specifications that it has deleted. A shard may send the same
+// item twice.
 func (c *Catalog) applyShardReport(r *statev1.ReportShard) machine.Result {
 	changed := false
 	grown := map[*specVersionModel]uint32{}
@@ -332,13 +341,13 @@ func (c *Catalog) applyShardReport(r *statev1.ReportShard) machine.Result {
 			continue
 		}
 		t := machine.TransitionOf(item.GetTransition())
-		// A deviation with the verdict OK is a forbidden step that a learning model took. Unless it is reviewed or the model is sealed, it
-		// is listed even if the model has its transition.
+		// A shard reports a deviation with the verdict OK for a step that the specification forbids, but that a learning model has learned.
+		// Although the model has the transition, it is listed as a deviation, unless a person has reviewed it or the model is sealed.
 		learnedForbidden := item.GetDeviation().GetVerdict() == typesv1.Verdict_VERDICT_OK && c.machine.Level >= feature.Lookup &&
 			m.mode != typesv1.ModelMode_MODEL_MODE_SEALED && m.review(t) == nil
 		if m.content.Has(t) && !learnedForbidden {
-			// The model already has the transition. If the item is a deviation, the transition joined the model
-			// before the shard reported the deviation.
+			// The model already has the reported transition, so there is nothing to learn. If the shard has reported it as a deviation, the
+			// transition joined the model before the report arrived.
 			continue
 		}
 		if d := item.GetDeviation(); d != nil {
@@ -359,8 +368,8 @@ func (c *Catalog) applyShardReport(r *statev1.ReportShard) machine.Result {
 			continue
 		}
 		if m.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
-			// The shards reported everything that they had learned before the model was sealed. So this
-			// transition arrives for the second time, and was removed from the model after the first.
+			// A sealed model learns nothing. The shards reported all that they had learned before the seal ended, so this report is a
+			// repetition, and its transition was removed from the model after the first one.
 			continue
 		}
 		if grown[m] == 0 {
@@ -373,7 +382,9 @@ func (c *Catalog) applyShardReport(r *statev1.ReportShard) machine.Result {
 	for m, added := range grown {
 		c.addModelEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED, Added: added})
 	}
-	if c.inCurrentSplit(r.GetShard()) { // acknowledgements do not count during a split: the shard repeats them afterwards
+	// A shard that is being split may confirm something for only one of its halves. Its confirmations of modes, retired versions and
+	// erasures are therefore ignored; it repeats them after the split.
+	if c.inCurrentSplit(r.GetShard()) {
 		return c.success(0, changed)
 	}
 	for _, a := range r.GetAcknowledgements() {
@@ -388,9 +399,9 @@ func (c *Catalog) applyShardReport(r *statev1.ReportShard) machine.Result {
 	return c.success(0, changed)
 }
 
-// acknowledge records that a shard has applied the current mode revision of the model, and reports whether that is news. When all shards
-// have applied SEALING, each has reported everything that it learned before. The model is then complete, and acknowledge seals it, unless
-// the seal waits for the command FinishSeal.
+// acknowledge records that a shard has applied the current revision of the model's mode, and reports whether that is news. When all shards
+// have applied the mode sealing, each has reported everything that it learned before. The model is then complete, and acknowledge seals it,
+// unless the catalog's leader is to check it first and end the seal with the command FinishSeal.
 func (c *Catalog) acknowledge(m *specVersionModel, shard uint32) bool {
 	at, found := slices.BinarySearch(m.acknowledged, shard)
 	if found || shard == 0 || shard > c.shards {
@@ -404,9 +415,9 @@ func (c *Catalog) acknowledge(m *specVersionModel, shard uint32) bool {
 	return true
 }
 
-// applyFinishSeal completes a seal that was begun to wait for this command, once all shards have acknowledged it. The payload says what
-// becomes of the learned transitions that the specification forbids: the sealed model leaves them out, unless a person accepts them. A
-// command for another mode revision changes nothing.
+// applyFinishSeal completes the seal of a model after all shards have acknowledged it and the catalog's leader has checked the model. The
+// command says what becomes of the learned transitions that the specification forbids: the sealed model leaves them out, unless a person
+// accepts them. It is refused unless the seal waits for it, and changes nothing if it names an outdated revision of the mode.
 func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) machine.Result {
 	content := &statev1.ModelImport{}
 	if err := c.machine.Stage.Load(f.GetPayload(), content); err != nil {
@@ -441,8 +452,9 @@ func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) machi
 	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.modeRevision, Changed: true, Removed: removed}}
 }
 
-// acceptForbidden records acceptances, with the owner and the reason in content, for the transitions of the model that content lists as
-// forbidden by the specification. So the next seal does not demand an owner and a reason for them again.
+// acceptForbidden records a person's acceptance of each transition that an import or a seal keeps in the model although the specification
+// forbids it. The parameter content lists these transitions, with who answers for them and why. So the next seal does not demand an owner
+// and a reason for them again.
 func (c *Catalog) acceptForbidden(m *specVersionModel, content *statev1.ModelImport, principal string) {
 	for _, p := range content.GetForbidden() {
 		t := machine.TransitionOf(p)
@@ -461,28 +473,30 @@ func (c *Catalog) acceptForbidden(m *specVersionModel, content *statev1.ModelImp
 type ModelStatus struct {
 	Key  machine.SpecKey
 	Mode typesv1.ModelMode
-	// ModeRevision increases with each change of mode, and also when a sealed model gets a new version.
+	// ModeRevision increases with each change of the model's mode, and also when the transitions of a sealed model change. Shards
+	// acknowledge it, so the catalog knows when all of them have followed.
 	ModeRevision uint64
-	// Version increases with each change of the model's transitions, and Transitions counts them.
+	// Version increases with each change of the model's transitions. Transitions is how many transitions the model has.
 	Version     uint64
 	Transitions int
-	// Deviations counts the distinct deviations that are not reviewed.
+	// Deviations counts the distinct deviating transitions that no person has accepted or rejected yet.
 	Deviations int
-	// Accepted counts the accepted transitions.
+	// Accepted counts the transitions that are in the model because a person has accepted them.
 	Accepted int
-	// NextExpiry is when the next acceptance ends; zero means that no acceptance ends.
+	// NextExpiry is the earliest time at which a person's temporary acceptance of a transition ends, so that it leaves the model. It is
+	// zero if no acceptance has an end.
 	NextExpiry time.Time
-	// SealDeadline is when the seal in progress is aborted. It is zero unless the model is being sealed.
+	// SealDeadline is when the model's seal is aborted unless it has completed. It is zero unless the model is being sealed.
 	SealDeadline time.Time
-	// Retiring is set once the catalog retires the version, and stays set. DroppedBy lists the shards that have
-	// dropped the version, sorted.
+	// Retiring is set once the catalog has begun to remove this version of the specification, and stays set. DroppedBy lists, sorted, the
+	// shards that have deleted their copy of the version since.
 	Retiring  bool
 	DroppedBy []uint32
-	// Acknowledged lists the shards that have applied ModeRevision in their own logs, sorted.
+	// Acknowledged lists, sorted, the shards which have confirmed that they have applied the current revision of the model's mode.
 	Acknowledged []uint32
 }
 
-// DroppedByShard reports whether a shard has dropped a version that is being retired.
+// DroppedByShard reports whether a shard has deleted its copy of the model's version of the specification, which is being retired.
 func (m *ModelStatus) DroppedByShard(shard uint32) bool {
 	_, found := slices.BinarySearch(m.DroppedBy, shard)
 	return found
@@ -503,7 +517,7 @@ func (m *specVersionModel) status() ModelStatus {
 	return st
 }
 
-// Models lists the status of every model, in the order of their keys.
+// Models lists the status of the model of every version of every specification, by namespace, name and version.
 func (c *Catalog) Models() []ModelStatus {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -515,7 +529,7 @@ func (c *Catalog) Models() []ModelStatus {
 	return list
 }
 
-// Model returns the status of the model of a version, and false if there is no such version.
+// Model returns the status of the model of one version of a specification, and false if there is no such version.
 func (c *Catalog) Model(key machine.SpecKey) (ModelStatus, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -526,9 +540,9 @@ func (c *Catalog) Model(key machine.SpecKey) (ModelStatus, bool) {
 	return m.status(), true
 }
 
-// ModelContent returns the content with which a shard updates its copy of a model, and the status of the model. from
-// is the version of the copy. The content has the transitions that the model has gained since that version. If the
-// model has also lost a transition since then, the content has all transitions.
+// ModelContent returns the transitions with which a shard brings its copy of a model up to date, and the status of the model. The parameter
+// from is the model version of that copy. The result has the transitions that the model has gained since then or, if one was also removed
+// since then, all transitions. It reports false if there is no such model.
 func (c *Catalog) ModelContent(key machine.SpecKey, from uint64) (*statev1.ModelContent, ModelStatus, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -547,7 +561,8 @@ func (c *Catalog) ModelContent(key machine.SpecKey, from uint64) (*statev1.Model
 	return content, m.status(), true
 }
 
-// ModelTransitions returns the transitions of a version's model in order, and its status. It reports false if there is no such version.
+// ModelTransitions returns the sorted transitions of the model of one version of a specification, and the model's status. It reports false
+// if there is no such version.
 func (c *Catalog) ModelTransitions(key machine.SpecKey) ([]model.Transition, ModelStatus, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -558,11 +573,13 @@ func (c *Catalog) ModelTransitions(key machine.SpecKey) ([]model.Transition, Mod
 	return m.content.Through(m.version), m.status(), true
 }
 
-// MaxModelEvents bounds the history of a model. The catalog drops the oldest events above this number.
+// MaxModelEvents is how many events, such as imports, seals and reviews, the history of a model keeps for users to read. Beyond that, the
+// catalog discards the oldest.
 const MaxModelEvents = 100
 
-// addModelEvent adds an event to the history of a model, with the current time, version and mode revision. Consecutive events about learned
-// transitions become one. It replaces the slice of events and never changes the old slice or its events, because snapshots share them.
+// addModelEvent adds an event, such as an import or a seal, to the history of a model, with the current time, model version and mode
+// revision. Consecutive events about learned transitions become one. It replaces the slice of events and never changes the old slice or its
+// events, because snapshots of the catalog share them.
 func (c *Catalog) addModelEvent(m *specVersionModel, e *statev1.ModelEvent) {
 	e.Time, e.Version, e.ModeRevision = c.machine.Now, m.version, m.modeRevision
 	history := m.history
@@ -574,7 +591,7 @@ func (c *Catalog) addModelEvent(m *specVersionModel, e *statev1.ModelEvent) {
 		}
 	}
 	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED && c.machine.Level >= feature.Callers {
-		// A node completes the seal, but the history names the caller who began it.
+		// A seal is completed by a node, but its event in the model's history is to name the user who began it.
 		for _, begun := range slices.Backward(history) {
 			if begun.GetKind() == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALING {
 				e.Principal = begun.GetPrincipal()
@@ -586,8 +603,8 @@ func (c *Catalog) addModelEvent(m *specVersionModel, e *statev1.ModelEvent) {
 	m.history = append(slices.Clip(slices.Clone(history)), e)
 }
 
-// ModelHistory lists up to MaxModelEvents events of a model, oldest first. The caller must not change the slice
-// or the events.
+// ModelHistory lists the newest events of a model, such as imports, seals and reviews, the oldest first and at most MaxModelEvents. It also
+// returns the model's status, and false if there is no such model. The caller must not change the slice or the events.
 func (c *Catalog) ModelHistory(key machine.SpecKey) ([]*statev1.ModelEvent, ModelStatus, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()

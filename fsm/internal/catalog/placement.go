@@ -17,25 +17,28 @@ const (
 	// DefaultDeadAfter is how long a node must be silent before its replicas are replaced, unless the cluster
 	// sets another time.
 	DefaultDeadAfter = 10 * time.Minute
-	// MinDeadAfter is the shortest time that a cluster may set. It is meant for tests: with so short a time, the
-	// cluster replaces the replicas of a node at every restart of the node.
+	// MinDeadAfter is the lower bound of the setting for how long a node must be silent before its replicas are replaced. It is meant for
+	// tests: with so short a time, every restart of a node has its replicas replaced.
 	MinDeadAfter = time.Second
-	// MaxDeadAfter is the longest time that a cluster may set. With this time, the cluster in effect never replaces the
-	// replicas of a silent node.
+	// MaxDeadAfter is the upper bound of the setting for how long a node must be silent before its replicas are replaced. With this time,
+	// the cluster in effect never replaces the replicas of a silent node.
 	MaxDeadAfter = 10 * 365 * 24 * time.Hour
 )
 
-// placementState is the part of the catalog that controls the placement of replicas: the states of nodes, and two settings.
+// placementState is the part of the catalog that controls on which nodes replicas are placed: which nodes are draining or leaving, whether
+// replicas may be moved, and how long a node may be silent.
 type placementState struct {
-	// nodeStates has the state of each node that is not ACTIVE, by id. A node that is GONE has an entry only here, not in Catalog.nodes.
+	// nodeStates has the state of each node that is not in normal service (ACTIVE), such as a draining one, by id. A node that has left the
+	// cluster for good (GONE) is remembered only here, and not in the catalog's list of nodes.
 	nodeStates map[string]statev1.NodeState // replaced, never changed
-	// placementPaused keeps all replicas where they are.
+	// placementPaused is set while an operator has stopped the cluster from moving replicas between nodes.
 	placementPaused bool
 	// deadAfter is how long a node must be silent before its replicas are replaced. 0 stands for DefaultDeadAfter.
 	deadAfter time.Duration
 }
 
-// setNodeState records the state of a node. It replaces nodeStates by a copy, since snapshots share the map.
+// setNodeState records the state of a node, such as active or draining. It replaces the map of states by a changed copy, since snapshots of
+// the catalog share the map.
 func (p *placementState) setNodeState(id string, state statev1.NodeState) {
 	next := make(map[string]statev1.NodeState, len(p.nodeStates)+1)
 	for k, v := range p.nodeStates {
@@ -49,9 +52,9 @@ func (p *placementState) setNodeState(id string, state statev1.NodeState) {
 	p.nodeStates = next
 }
 
-// Placing has the settings for the placement of replicas.
+// Placing has the settings by which the cluster decides which nodes hold the replicas of each shard.
 type Placing struct {
-	// Paused keeps all replicas where they are.
+	// Paused is set while an operator has stopped the cluster from moving replicas between nodes.
 	Paused bool
 	// DeadAfter is how long a node must be silent before its replicas are replaced.
 	DeadAfter time.Duration
@@ -59,7 +62,7 @@ type Placing struct {
 	Replicas int
 }
 
-// Placing returns the settings for the placement of replicas.
+// Placing returns the settings by which the cluster decides which nodes hold the replicas of each shard.
 func (c *Catalog) Placing() Placing {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -114,9 +117,9 @@ func (c *Catalog) applySetPlacement(s *statev1.SetPlacement) machine.Result {
 	return c.success(0, !slices.Equal(before, []any{c.placementPaused, c.deadAfter, c.replicas}))
 }
 
-// CheckPlacing checks the bounds of the settings for placement: how long a node must be silent before its
-// replicas are replaced, 0 for the default, and how many nodes should hold each shard. It does not check a
-// setting that is nil.
+// CheckPlacing returns an error if a setting for the placement of replicas is out of bounds. deadAfter is how long a node must be silent
+// before its replicas are replaced, or 0 for the default, and replicas is how many nodes should hold each shard. A setting that is nil is
+// not checked.
 func CheckPlacing(deadAfter *time.Duration, replicas *uint32) *refusal.Error {
 	if deadAfter != nil && *deadAfter != 0 && (*deadAfter < MinDeadAfter || *deadAfter > MaxDeadAfter) {
 		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "dead_after is %v: it must be %v to %v, or 0 for the default of %v",
@@ -135,15 +138,15 @@ func (c *Catalog) Node(id string) (*statev1.Node, bool) {
 	return c.nodes.Get(&statev1.Node{Id: id})
 }
 
-// Nodes lists the nodes by id. The caller must not change the messages.
+// Nodes lists the nodes of the cluster, in the order of their ids. The caller must not change the messages.
 func (c *Catalog) Nodes() []*statev1.Node {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	return c.nodes.Items()
 }
 
-// NodeState returns the state of a node: UNSPECIFIED for one that the catalog does not know, GONE for one that
-// ForgetNode removed.
+// NodeState returns how the cluster may use a node, such as ACTIVE or DRAINING. It is UNSPECIFIED for a node that the catalog does not
+// know, and GONE for one that was removed from the cluster for good.
 func (c *Catalog) NodeState(id string) statev1.NodeState {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -160,8 +163,8 @@ func (c *Catalog) nodeState(id string) statev1.NodeState {
 	return statev1.NodeState_NODE_STATE_UNSPECIFIED
 }
 
-// applyRegisterNode adds a node to the cluster, or updates what the node reports about itself. It refuses a node that ForgetNode removed,
-// and one whose release does not know the cluster's feature level.
+// applyRegisterNode adds a node to the cluster, or updates what the node reports about itself. It refuses a node that was removed from the
+// cluster for good, and one whose release does not know the cluster's feature level.
 func (c *Catalog) applyRegisterNode(r *statev1.RegisterNode) machine.Result {
 	n := r.GetNode()
 	switch {
@@ -180,7 +183,8 @@ func (c *Catalog) applyRegisterNode(r *statev1.RegisterNode) machine.Result {
 	return c.success(0, true)
 }
 
-// applyNodeState puts a node of the cluster into another state, such as DRAINING. Only the command ForgetNode makes a node GONE.
+// applyNodeState puts a node of the cluster into another state, such as DRAINING. It refuses the state GONE, which a node gets only when
+// the command ForgetNode removes it from the cluster.
 func (c *Catalog) applyNodeState(s *statev1.SetNodeState) machine.Result {
 	current := c.nodeState(s.GetNode())
 	want := s.GetState()
@@ -237,7 +241,7 @@ func (c *Catalog) Placements() []*statev1.ShardPlacement {
 }
 
 // Placement returns which nodes hold the replicas of a shard, and nil when there is no such shard. The child of a split that is under way
-// has the replicas of its parent, and does not count as formed yet.
+// has the nodes of its parent, and the flag Formed, which says that a shard's Raft group has had a leader, is not set for it yet.
 func (c *Catalog) Placement(shard uint32) *statev1.ShardPlacement {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -295,9 +299,9 @@ func (c *Catalog) applyUnplaceReplica(u *statev1.UnplaceReplica) machine.Result 
 	})
 }
 
-// changePlacement replaces the list of nodes that hold a shard by the result of change, which adds or removes a node and must not modify
-// its argument. It refuses a shard that is being split, and one whose Raft group is not formed yet: until then, the placement is the first
-// configuration of that group.
+// changePlacement replaces the list of nodes that hold a shard by the result of the function change, which adds or removes a node and must
+// not modify its argument. It refuses a shard that is being split, and one whose Raft group has not had a leader yet: until then, the nodes
+// bootstrap the group from that list.
 func (c *Catalog) changePlacement(shard uint32, change func(replicas []string) ([]string, *refusal.Error)) machine.Result {
 	i := int(shard) - 1
 	if i < 0 || i >= len(c.placements) {

@@ -14,8 +14,8 @@ import (
 
 // backupState is the part of the catalog that records the last backup of the cluster, and the newest restore of a backup into it.
 type backupState struct {
-	// restore is the newest restore into this cluster, and backup the last backup of it. Both are replaced, never
-	// changed, and nil if there was none.
+	// restore describes the newest restore of a backup into this cluster, and backup the last backup that was taken of it. Both are
+	// replaced, never changed, and nil if there was none.
 	restore *statev1.Restore
 	backup  *statev1.Backup
 }
@@ -42,8 +42,9 @@ func (c *Catalog) CheckLoaded() error {
 	return nil
 }
 
-// Blank reports whether the cluster has never had a specification of its own, and no restore into it has completed. Once it is false it
-// stays so, until another restore begins: even a deleted specification leaves a record of its deletion.
+// Blank reports whether the cluster has no data of its own yet: it has never had a specification and no restore into it has completed, or
+// it is still loading a backup. Once Blank is false it stays so until another restore begins, since the catalog remembers even a deleted
+// specification.
 func (c *Catalog) Blank() bool {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -51,15 +52,16 @@ func (c *Catalog) Blank() bool {
 	return c.loadingBackup() || neverUsed && c.restore.GetPhase() != statev1.RestorePhase_RESTORE_PHASE_COMPLETE
 }
 
-// LastBackup returns the last backup of the cluster, nil if there was none.
+// LastBackup describes the last backup that was taken of the cluster. It returns nil if there was none.
 func (c *Catalog) LastBackup() *statev1.Backup {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	return c.backup
 }
 
-// applyRecoveryCommand applies the commands of backups, restores and recoveries. While a backup is being loaded, it also refuses the
-// commands that change what a backup contains. If done is false, the caller must ignore res and apply the command itself.
+// applyRecoveryCommand applies the commands that record a backup, restore one, or recover the catalog after the loss of its quorum. While a
+// backup is being loaded, it also refuses the commands that change what a backup contains. If the result done is false, the command was
+// neither applied nor refused: the caller must ignore res and apply the command itself.
 func (c *Catalog) applyRecoveryCommand(cmd *statev1.Command) (res machine.Result, done bool) {
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_BeginRestore:
@@ -89,8 +91,8 @@ func (c *Catalog) applyRecoveryCommand(cmd *statev1.Command) (res machine.Result
 }
 
 // applyBeginRestore begins the restore of a backup: it empties the catalog of specifications and all that belongs to them, and takes the
-// backup's settings. If the same backup is being loaded already, that restore continues; what another one has loaded so far is dropped. It
-// refuses a cluster that has specifications of its own, or that is splitting its shards.
+// backup's settings. If the same backup is being loaded already, that restore continues. If another backup is, the part that was loaded is
+// discarded. It refuses a cluster that has specifications of its own, or that is splitting its shards.
 func (c *Catalog) applyBeginRestore(next *statev1.Restore) machine.Result {
 	switch v := c.specBlockingRestore(); {
 	case c.loadingBackup() && bytes.Equal(next.GetBackup(), c.restore.GetBackup()):
@@ -116,8 +118,8 @@ func (c *Catalog) applyBeginRestore(next *statev1.Restore) machine.Result {
 	return c.success(c.restore.GetRevision(), true)
 }
 
-// specBlockingRestore returns a version of a specification that a restore must not replace, or nil. From feature.RestoreOverDeleted on,
-// deleted versions do not count.
+// specBlockingRestore returns a version of a specification that the cluster already has, and that restoring a backup would overwrite, or
+// nil if there is none. From the feature level feature.RestoreOverDeleted on, deleted versions do not count.
 func (c *Catalog) specBlockingRestore() (found *specVersion) {
 	c.specs.Scan(func(v *specVersion) bool {
 		if !v.deleted || c.machine.Level < feature.RestoreOverDeleted {
@@ -128,8 +130,8 @@ func (c *Catalog) specBlockingRestore() (found *specVersion) {
 	return found
 }
 
-// applyRestoreRecords loads a batch of a backup's records into the catalog. They have the format of a snapshot's records, and must belong
-// to the restore that is under way.
+// applyRestoreRecords loads one batch of a backup's contents, such as specifications, models and tokens, into the catalog. They have the
+// same format as in a Raft snapshot. It refuses a batch that does not belong to the restore that is under way.
 func (c *Catalog) applyRestoreRecords(r *statev1.RestoreRecords) machine.Result {
 	if !c.loadingBackup() || r.GetRevision() != c.restore.GetRevision() {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the catalog does not take the records of restore %d", r.GetRevision())
@@ -154,8 +156,8 @@ func (c *Catalog) applyRestoreRecords(r *statev1.RestoreRecords) machine.Result 
 	return c.success(0, true)
 }
 
-// applyEndRestore completes the restore that is under way, or cancels it and drops the specifications that it has loaded, with all that
-// belongs to them. It ignores a command for another revision of the restore.
+// applyEndRestore completes the restore of a backup that is under way, or cancels it and discards the specifications that it has loaded,
+// with all that belongs to them. It ignores a command that was meant for another restore, which it tells by the revision number.
 func (c *Catalog) applyEndRestore(e *statev1.EndRestore) machine.Result {
 	if !c.loadingBackup() || e.GetRevision() != c.restore.GetRevision() {
 		return c.success(c.restore.GetRevision(), false)
@@ -176,7 +178,8 @@ func (c *Catalog) applyEndRestore(e *statev1.EndRestore) machine.Result {
 	return c.success(c.restore.GetRevision(), true)
 }
 
-// setRestore stores a copy of to as the newest restore, with the given phase and the next revision.
+// setRestore records that the restore of a backup has entered a phase: loading, complete or cancelled. It stores a copy of the parameter
+// to, which describes the restore, with that phase and the next revision number. Shards follow the catalog by that number.
 func (c *Catalog) setRestore(to *statev1.Restore, phase statev1.RestorePhase) {
 	next := proto.CloneOf(to)
 	next.Revision, next.Phase = c.restore.GetRevision()+1, phase

@@ -13,9 +13,9 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Retirable lists up to limit versions that the catalog should retire: their specification has more versions than the catalog keeps, the
-// version is not being retired yet, and its model is not being sealed. The oldest versions of a specification come first. The leader of the
-// catalog proposes RetireSpecification for them.
+// Retirable lists up to limit old versions of specifications that the catalog should retire, because it keeps only a number of the newest
+// ones. It leaves out a version that is being retired already, or whose model is being sealed. The oldest versions of a specification come
+// first. The leader of the catalog proposes the command RetireSpecification for them.
 func (c *Catalog) Retirable(limit int) []machine.SpecKey {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -41,27 +41,28 @@ func (c *Catalog) Retirable(limit int) []machine.SpecKey {
 	return list[:min(len(list), limit)]
 }
 
-// applyRetire flags a version as retiring, so that each shard drops it once it no longer needs it. It changes nothing if the version is one
-// of those that the catalog keeps, or if its model is being sealed.
+// applyRetire flags an old version of a specification as retiring, so that each shard deletes its copy once it no longer needs it. It
+// changes nothing if the version is among the newest ones, which the catalog keeps, or if its model is being sealed.
 func (c *Catalog) applyRetire(r *statev1.RetireSpecification) machine.Result {
 	key := machine.SpecKeyOf(r.GetSpec())
 	m, ok := c.models.Get(&specVersionModel{key: key})
 	if !ok {
-		return c.success(0, false) // all shards have dropped it already
+		return c.success(0, false) // the version is removed already, so its retirement is complete
 	}
 	if keep := c.versionsKept(key.Namespace, key.Name); !m.mayRetire() || c.countNewerVersions(key, keep) < keep {
 		return c.success(key.Version, false)
 	}
 	if c.shouldForget(key.Namespace, key.Name) {
-		// A deletion at feature level 1 flagged only the newest version. If that were removed first, new instances would get an older one.
+		// The specification is deleted, but at feature level 1 that flagged only its newest version. Flag all of them: if the newest were
+		// removed first, new instances would get an older one.
 		c.flagDeleted(c.versions(key.Namespace, key.Name))
 	}
 	m.retiring = true
 	return c.success(key.Version, true)
 }
 
-// recordVersionDropped records that a shard has dropped a retiring version, and reports whether that is news. When all shards have dropped
-// the version, the catalog removes it with its model.
+// recordVersionDropped records that a shard has deleted its copy of a retiring version of a specification, and reports whether that is
+// news. When all shards have done so, the catalog removes the version with its model.
 func (c *Catalog) recordVersionDropped(key machine.SpecKey, shard uint32) bool {
 	m, ok := c.models.Get(&specVersionModel{key: key})
 	if !ok || !m.retiring || shard == 0 || shard > c.shards {
@@ -82,13 +83,14 @@ func (c *Catalog) recordVersionDropped(key machine.SpecKey, shard uint32) bool {
 	return true
 }
 
-// mayRetire reports whether the retirement of the model's version may begin: it has not begun yet, and the model is not being sealed.
+// mayRetire reports whether the catalog may begin to retire the version of the specification that has this model: it has not begun yet, and
+// the model is not being sealed.
 func (m *specVersionModel) mayRetire() bool {
 	return !m.retiring && m.mode != typesv1.ModelMode_MODEL_MODE_SEALING
 }
 
-// versionsKept returns how many versions of a specification the catalog keeps. Of a deleted specification it keeps none,
-// and before feature.Forget the last one.
+// versionsKept returns how many of the newest versions of a specification the catalog keeps, while it retires the older ones. That is a
+// setting of the cluster. Of a deleted specification it keeps none or, below the feature level feature.Forget, one.
 func (c *Catalog) versionsKept(namespace, name string) uint64 {
 	if c.shouldForget(namespace, name) {
 		return 0
@@ -107,25 +109,26 @@ func (c *Catalog) countNewerVersions(key machine.SpecKey, limit uint64) uint64 {
 
 // Deleted specifications
 //
-// From feature.Forget on, the catalog retires every version of a deleted specification, and so forgets the specification. Only its deletion
-// record stays, an entry of Catalog.decisions with the time of the deletion and the highest removed version. That record keeps the numbers
-// of the versions from being assigned again: shards, caches and clients rely on a namespace, a name and a number meaning one definition for
-// ever.
+// From the feature level feature.Forget on, the catalog retires every version of a deleted specification, and so forgets the specification.
+// Only its deletion record stays, which has the time of the deletion and the highest removed version, and is stored among the triage
+// decisions. That record keeps the numbers of the versions from being assigned again: shards, caches and clients rely on a namespace, a
+// name and a number meaning one definition for ever.
 
-// MaxDeletions bounds the records that the catalog keeps of deleted specifications, one for each. It is no lower than
-// settings.MaxSpecificationVersions, so that each specification that the catalog still has can keep its record.
+// MaxDeletions is how many deleted specifications the catalog remembers, each with the time of its deletion and its highest version number,
+// so that no number is used twice. It is no lower than the limit on all versions in the catalog, so that no specification has to be evicted
+// while it still has a version.
 const MaxDeletions = settings.MaxSpecificationVersions
 
 // shouldForget reports whether the catalog is to retire all versions of a specification: the specification is deleted, and the cluster has
-// reached feature.Forget.
+// reached the feature level that allows this (feature.Forget).
 func (c *Catalog) shouldForget(namespace, name string) bool {
 	v := c.latestVersion(namespace, name)
 	return v != nil && v.deleted && c.featureLevel >= feature.Forget
 }
 
-// forgetDeletedVersion cleans up after the catalog has removed a deleted version. It keeps the version's number from being assigned again.
-// If that was the last version of its specification, it also drops the specification's triage decisions, and enforces the limits on
-// deletion records and on the memos of forgotten specifications.
+// forgetDeletedVersion cleans up after the catalog has removed a version of a deleted specification. It keeps the version's number from
+// being assigned again. If that was the last version, it also removes the specification's triage decisions, and evicts the oldest of what
+// removed specifications leave behind, if there is too much: the records of their deletions, and the memos of their sources.
 func (c *Catalog) forgetDeletedVersion(key machine.SpecKey) {
 	c.decisions.recordRemovedVersion(key)
 	if c.hasSpec(key.Namespace, key.Name) {
@@ -151,8 +154,8 @@ func (c *Catalog) unusedVersion(namespace, name string) uint64 {
 	return deletion.GetLastVersion() + 1
 }
 
-// DeletedAt returns when a specification was deleted, in Unix nanoseconds. It returns 0 for a specification that is not deleted or is
-// forgotten already, and below feature.Forget.
+// DeletedAt returns when a specification was deleted, in Unix nanoseconds. It returns 0 if the specification is not deleted, if the catalog
+// has already removed all its versions, and below the feature level feature.Forget.
 func (c *Catalog) DeletedAt(namespace, name string) int64 {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -162,8 +165,9 @@ func (c *Catalog) DeletedAt(namespace, name string) int64 {
 	return c.decisions.deletion(namespace, name).GetTime()
 }
 
-// recordOldDeletions adds the missing deletion records of specifications that were deleted before feature.Triage. The true time is unknown,
-// so it takes the time at which the specification was applied again, or else the current time.
+// recordOldDeletions records a time of deletion for the specifications that were deleted below the feature level feature.Triage, when the
+// catalog kept no such time. The true time is unknown, so it takes the time at which the specification was created again, or else the
+// current time.
 func (c *Catalog) recordOldDeletions() {
 	c.specs.Scan(func(v *specVersion) bool {
 		d := &statev1.Decision{Namespace: v.key.Namespace, Spec: v.key.Name, Time: c.machine.Now}
@@ -181,22 +185,23 @@ func (c *Catalog) recordOldDeletions() {
 	})
 }
 
-// deletion returns the record of the last deletion of a specification, or nil. The record with an empty namespace and name stands for all
-// records that were evicted to stay within MaxDeletions.
+// deletion returns what the catalog remembers of the last deletion of a specification: its time and the highest removed version. It returns
+// nil if there is nothing. An empty namespace and name give the summary of all deletions that were evicted because there were too many
+// (MaxDeletions).
 func (all triageDecisions) deletion(namespace, name string) *statev1.Decision {
 	deletion, _ := all.Get(&statev1.Decision{Namespace: namespace, Spec: name})
 	return deletion
 }
 
-// recordDeletion records that a specification was deleted at the given time, in Unix nanoseconds. It keeps the highest removed version of
-// an earlier deletion.
+// recordDeletion records that a specification was deleted at the given time, in Unix nanoseconds. If it was deleted before, the highest
+// version number that was removed then stays recorded, so that no number is used twice.
 func (all triageDecisions) recordDeletion(namespace, name string, at int64) {
 	last := all.deletion(namespace, name).GetLastVersion()
 	all.Set(&statev1.Decision{Namespace: namespace, Spec: name, Time: at, LastVersion: last})
 }
 
-// recordRemovedVersion stores in a specification's deletion record that the catalog has removed a deleted version, so that later versions
-// get higher numbers.
+// recordRemovedVersion remembers the number of a version of a deleted specification that the catalog has removed. If a specification of
+// that name is created again, its versions get higher numbers.
 func (all triageDecisions) recordRemovedVersion(key machine.SpecKey) {
 	deletion := &statev1.Decision{Namespace: key.Namespace, Spec: key.Name}
 	if old := all.deletion(key.Namespace, key.Name); old != nil {
@@ -206,8 +211,8 @@ func (all triageDecisions) recordRemovedVersion(key machine.SpecKey) {
 	all.Set(deletion)
 }
 
-// dropDecisionsBeforeDeletion removes the triage decisions about a specification's deviations that were made up to its last deletion, which
-// has made them void. The specification must have a deletion record.
+// dropDecisionsBeforeDeletion removes the triage decisions about a specification's deviations that were made before the specification was
+// last deleted, since the deletion has made them void. That deletion must have been recorded.
 func (all triageDecisions) dropDecisionsBeforeDeletion(namespace, name string) {
 	deletion := all.deletion(namespace, name)
 	var void []*statev1.Decision
@@ -225,9 +230,9 @@ func (all triageDecisions) dropDecisionsBeforeDeletion(namespace, name string) {
 	}
 }
 
-// limitDeletions keeps the records of deleted specifications within MaxDeletions. If there are too many, it evicts down to nine tenths of
-// the limit, the oldest first, but none of a specification for which exists returns true. The record with an empty namespace and name keeps
-// the highest version number of the evicted ones.
+// limitDeletions bounds how many deleted specifications the catalog remembers. Above MaxDeletions, it evicts the oldest deletions until
+// nine tenths of that number are left, but spares each specification for which the function exists returns true. One summary, with an empty
+// namespace and name, keeps the highest version number of all evicted ones, so that no number is used twice.
 func (all triageDecisions) limitDeletions(exists func(namespace, name string) bool) {
 	if all.Len() <= MaxDeletions {
 		return

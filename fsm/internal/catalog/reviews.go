@@ -13,13 +13,16 @@ import (
 )
 
 const (
-	// MaxReviewed bounds the transitions of one acceptance or rejection.
+	// MaxReviewed is how many transitions a person may accept into a model, or reject, with one request. An event in the history of a model
+	// lists no more than that either.
 	MaxReviewed = 100
-	// MaxReviews bounds the accepted and rejected transitions of one version of a specification.
+	// MaxReviews is how many transitions people may have accepted or rejected in all, in the model of one version of a specification.
 	MaxReviews = 10_000
-	// MaxOwnerBytes bounds the name of the owner of a review or of a triage decision.
+	// MaxOwnerBytes bounds the length of an owner's name: of who answers for accepting or rejecting a transition, or for a deviation in
+	// triage.
 	MaxOwnerBytes = 256
-	// MaxReasonBytes bounds the reason of a review, and the text of a triage decision.
+	// MaxReasonBytes bounds the length of the reason that a person gives for accepting or rejecting a transition, and of the comment on a
+	// triage decision.
 	MaxReasonBytes = 1024
 )
 
@@ -32,19 +35,19 @@ type transitionReview struct {
 	owner, reason, principal string
 	// reviewedAt is when the decision was made, in Unix nanoseconds.
 	reviewedAt int64
-	// expiresAt is when an acceptance ends, 0 for never.
+	// expiresAt is when a temporary acceptance ends and its transition leaves the model, in Unix nanoseconds. 0 means never.
 	expiresAt int64
 }
 
-// review returns the acceptance or rejection of a transition, or nil if it has neither.
+// review returns a person's decision to accept the transition t into the model or to reject it, or nil if there is none.
 func (m *specVersionModel) review(t model.Transition) *transitionReview {
 	r, _ := m.reviews.Get(&transitionReview{transition: t})
 	return r
 }
 
-// applyAccept records that a person accepts transitions, and adds them to the model. The newest acceptance counts, also for a transition
-// that the model has already: when that acceptance expires, the transition is removed. api.Review therefore leaves out those that the
-// specification allows.
+// applyAccept records that a person accepts deviating transitions, and adds them to the model. An acceptance may have an expiry, at which
+// its transition is removed. That holds even if the model had the transition before, since the newest acceptance counts. The API handler
+// (api.Review) therefore leaves out transitions that the specification allows.
 func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) machine.Result {
 	m, transitions, err := c.checkReview(a.GetSpec(), a.GetTransitions(), a.GetOwner(), a.GetReason())
 	if err != nil {
@@ -125,8 +128,9 @@ func (c *Catalog) applyReject(r *statev1.RejectDeviations, principal string) mac
 	return c.success(m.version, true)
 }
 
-// checkReview makes the checks that acceptances and rejections have in common: the version exists, an owner and a reason are given, and no
-// limit is exceeded. It returns the version's model, and the transitions without repetitions.
+// checkReview validates a request to accept or reject transitions: the version of the specification exists, an owner and a reason are
+// given, and neither these texts nor the number of transitions or of stored reviews is too large. It returns the version's model, and the
+// transitions without repetitions.
 func (c *Catalog) checkReview(key *statev1.SpecKey, list []*typesv1.Transition, owner, reason string) (*specVersionModel, []model.Transition, *refusal.Error) {
 	m, ok := c.models.Get(&specVersionModel{key: machine.SpecKeyOf(key)})
 	switch {
@@ -158,8 +162,8 @@ func (c *Catalog) checkReview(key *statev1.SpecKey, list []*typesv1.Transition, 
 	return m, transitions, nil
 }
 
-// applyWithdrawAcceptances removes from a model the transitions whose acceptance has expired. A model that is being sealed keeps them until
-// the seal has ended.
+// applyWithdrawAcceptances removes from a model the transitions that a person had accepted only until a time that has passed. A model that
+// is being sealed keeps them until the seal has ended.
 func (c *Catalog) applyWithdrawAcceptances(w *statev1.WithdrawAcceptances, principal string) machine.Result {
 	m, ok := c.models.Get(&specVersionModel{key: machine.SpecKeyOf(w.GetSpec())})
 	if !ok {
@@ -198,7 +202,8 @@ func transitionProtos(list []model.Transition) []*typesv1.Transition {
 	return protos
 }
 
-// recount updates the model's summary of its reviews: the numbers of unreviewed deviations and of acceptances, and the next expiry.
+// recount computes the model's summary of people's reviews anew: how many deviations nobody has accepted or rejected, how many transitions
+// are accepted, and when the next temporary acceptance ends.
 func (m *specVersionModel) recount() {
 	m.unreviewed, m.accepted, m.nextExpiry = m.deviations.Len(), 0, 0
 	m.reviews.Scan(func(r *transitionReview) bool {
@@ -215,7 +220,7 @@ func (m *specVersionModel) recount() {
 	})
 }
 
-// acceptances lists the accepted transitions in order.
+// acceptances lists, sorted, the transitions that people have accepted into the model.
 func (m *specVersionModel) acceptances() (list []*typesv1.Transition) {
 	m.reviews.Scan(func(r *transitionReview) bool {
 		if r.accepted {
@@ -231,11 +236,11 @@ type ReviewView struct {
 	Spec       machine.SpecKey
 	Transition model.Transition
 	Accepted   bool
-	// Owner is who takes responsibility for the decision, and Reason is why it was made. Principal is the caller who sent it, at the time
-	// At.
+	// Owner is who takes responsibility for the decision, and Reason is why it was made. Principal is the authenticated caller who sent the
+	// decision, and At is when.
 	Owner, Reason, Principal string
 	At                       time.Time
-	// ExpiresAt is when an acceptance ends; zero means never.
+	// ExpiresAt is when a temporary acceptance ends and its transition leaves the model. Zero means never.
 	ExpiresAt time.Time
 }
 
@@ -247,7 +252,8 @@ func (r *transitionReview) view(key machine.SpecKey) ReviewView {
 	return v
 }
 
-// Review returns the acceptance or rejection of a transition in the model of a version, and false if there is neither.
+// Review returns a person's decision to accept or reject a transition in the model of one version of a specification, and false if there is
+// none.
 func (c *Catalog) Review(key machine.SpecKey, t model.Transition) (ReviewView, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -262,8 +268,8 @@ func (c *Catalog) Review(key machine.SpecKey, t model.Transition) (ReviewView, b
 	return r.view(key), true
 }
 
-// Deviated reports whether the catalog lists the transition as a deviation of a version: a shard has reported it, and it has not become a
-// regular part of the model since.
+// Deviated reports whether the catalog lists the transition t as a deviation from one version of a specification: a shard has reported it,
+// and it has not become a regular part of the model since.
 func (c *Catalog) Deviated(key machine.SpecKey, t model.Transition) bool {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -275,8 +281,8 @@ func (c *Catalog) Deviated(key machine.SpecKey, t model.Transition) bool {
 	return ok
 }
 
-// Acceptances lists up to limit acceptances of a version's model, in the order of their transitions. The list begins after the transition
-// after, or at the start if that is nil.
+// Acceptances lists up to limit of people's decisions to accept a transition into the model of one version of a specification, sorted by
+// transition. For paging, the parameter after is the last transition of the previous page, or nil for the first page.
 func (c *Catalog) Acceptances(key machine.SpecKey, after *typesv1.Transition, limit int) (list []*statev1.ReviewRecord) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -292,7 +298,7 @@ func (c *Catalog) Acceptances(key machine.SpecKey, after *typesv1.Transition, li
 	return list
 }
 
-// record returns the review as a message, for snapshots and for Catalog.Acceptances.
+// record returns the review as the protobuf message that snapshots of the catalog store, and that lists of acceptances return.
 func (r *transitionReview) record() *statev1.ReviewRecord {
 	return &statev1.ReviewRecord{
 		Transition: machine.TransitionProto(r.transition), Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, Time: r.reviewedAt, ExpiresAt: r.expiresAt,

@@ -17,7 +17,7 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// Snapshot returns a view of the state at the applied index, which later entries do not change.
+// Snapshot returns a view of the catalog's state after the last applied log entry, for a Raft snapshot. Later log entries do not change it.
 func (c *Catalog) Snapshot() machine.Snapshot {
 	c.machine.Mu.Lock()
 	defer c.machine.Mu.Unlock()
@@ -117,7 +117,8 @@ func (c *Catalog) Snapshot() machine.Snapshot {
 	})
 }
 
-// emitNodeStates passes a snapshot record for the state of each node to emit, in the order of the ids.
+// emitNodeStates writes the states of nodes, such as draining, to a snapshot of the catalog. It passes one snapshot record for each node in
+// states to the function emit, in the order of the node ids.
 func emitNodeStates(states map[string]statev1.NodeState, emit func(*statev1.Record) error) error {
 	ids := make([]string, 0, len(states))
 	for id := range states {
@@ -132,8 +133,9 @@ func emitNodeStates(states map[string]statev1.NodeState, emit func(*statev1.Reco
 	return nil
 }
 
-// emitRecords passes the snapshot records of a model to emit: first the model's own record, then its transitions, pending deviations,
-// deviations, reviews and history. Only the first names the model, so a loader relies on this order.
+// emitRecords writes the model to a snapshot of the catalog, by passing snapshot records to the function emit: first one with the model's
+// key and mode, then its transitions, pending deviations, deviations, reviews and history. Only the first record names the model, so
+// loading the snapshot relies on this order.
 func (m *specVersionModel) emitRecords(emit func(*statev1.Record) error) error {
 	if err := emit(&statev1.Record{Kind: &statev1.Record_CatalogModel{CatalogModel: &statev1.CatalogModelRecord{
 		Spec: m.key.Proto(), Mode: m.mode, ModeRevision: m.modeRevision, Version: m.version, SealDeadline: m.sealDeadline, Acknowledged: m.acknowledged,
@@ -157,7 +159,8 @@ func (m *specVersionModel) emitRecords(emit func(*statev1.Record) error) error {
 	return m.emitReviewRecords(emit)
 }
 
-// emitReviewRecords passes the snapshot records of the model's reviews to emit, and then those of its history.
+// emitReviewRecords writes people's acceptances and rejections of the model's transitions to a snapshot of the catalog, and then the events
+// of the model's history. It passes one snapshot record for each to the function emit.
 func (m *specVersionModel) emitReviewRecords(emit func(*statev1.Record) error) error {
 	if err := machine.ForEach(m.reviews, func(r *transitionReview) error {
 		return emit(&statev1.Record{Kind: &statev1.Record_Review{Review: r.record()}})
@@ -180,7 +183,7 @@ func (c *Catalog) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
 	return machine.HashOf(snap)
 }
 
-// Restore replaces the state by that of a snapshot. If Restore returns an error, it has not changed the state.
+// Restore replaces the catalog's state by that of the Raft snapshot which it reads from r. If it returns an error, it has changed nothing.
 func (c *Catalog) Restore(r io.Reader) error {
 	next := &snapshotLoader{catalog: New()}
 	if err := snapshot.Read(r, func(raw []byte) error { return snapshot.Decode(raw, next.loadRecord) }); err != nil {
@@ -203,17 +206,19 @@ func (c *Catalog) Restore(r io.Reader) error {
 	return nil
 }
 
-// snapshotLoader fills a catalog from the records of a snapshot or of a backup, one record at a time.
+// snapshotLoader fills a catalog from a Raft snapshot or from a backup. Both are streams of records, such as one for each node or token,
+// which it takes one at a time.
 type snapshotLoader struct {
 	catalog *Catalog
-	// hasHeader is set once the header record was read. The records of a backup come without one, so their loader begins with it set.
+	// hasHeader is set once the snapshot's header, which must be its first record, was read. The records of a backup come without a header,
+	// so a loader for a backup begins with it set.
 	hasHeader bool
 	// model is the model that was read last, or nil. The transitions, deviations, reviews and events that follow belong to it.
 	model *specVersionModel
 }
 
-// finish is called after the last record of a snapshot. It computes the counters of the models, and checks the invariants that Apply relies
-// on, such as one placement for each shard and one model for each version.
+// finish is called after the last record of a snapshot was loaded. It computes the derived counters of the models, and returns an error if
+// the loaded catalog breaks an invariant, such as one placement for each shard and one model for each version of a specification.
 func (l *snapshotLoader) finish() error {
 	switch {
 	case !l.hasHeader:
@@ -240,8 +245,8 @@ func (l *snapshotLoader) finish() error {
 	})
 }
 
-// loadRecord adds one record to the catalog. The header must be the first record, and a model must come before the records that belong to
-// it.
+// loadRecord adds the content of one record of a snapshot or backup to the catalog. A snapshot's header must be its first record, and a
+// model must come before its transitions, deviations, reviews and events.
 func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 	head, ok := r.GetKind().(*statev1.Record_CatalogHeader)
 	if ok == l.hasHeader {
@@ -305,7 +310,7 @@ func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 			return fmt.Errorf("a deviation comes before its model")
 		}
 		d := machine.RestoreDeviation(kind.Deviation)
-		if d.Order == 0 { // from a release that did not store the order
+		if d.Order == 0 { // an older release did not store in which order the deviations arrived, so number them as they are read
 			l.model.addDeviation(d)
 			return nil
 		}
@@ -337,8 +342,8 @@ func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 	return nil
 }
 
-// transitionSet returns the set that a record of transitions fills: the content or the pending deviations of the model that was read last.
-// ok is false before the first model, and for any other id.
+// transitionSet returns the set into which a snapshot record with transitions is loaded. Depending on id, that is the transitions or the
+// pending deviations of the model that was read last. ok is false before the first model, and for any other id.
 func (l *snapshotLoader) transitionSet(id statev1.ModelRecord_Set) (set versioned.Set, ok bool) {
 	switch {
 	case l.model == nil:
@@ -351,7 +356,8 @@ func (l *snapshotLoader) transitionSet(id statev1.ModelRecord_Set) (set versione
 	return set, false
 }
 
-// loadReviewOrEvent adds the record of a review, or of an event of the history, to the model that was read last.
+// loadReviewOrEvent loads a snapshot record that has either a person's review of a transition or an event of a model's history, into the
+// model that was read last.
 func (l *snapshotLoader) loadReviewOrEvent(r *statev1.Record) error {
 	if l.model == nil {
 		return errors.New("a review or an event comes before its model")

@@ -16,7 +16,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// MaxWatermarks bounds the sources of one specification, each of which has one watermark for it.
+// MaxWatermarks is how many sources may feed one specification. The catalog keeps a watermark for each, and refuses further ones.
 const MaxWatermarks = 64
 
 // watermarkTable says up to which time each source has been read. It has one watermark for each namespace, specification and source, in
@@ -35,9 +35,10 @@ func newWatermarks() watermarkTable {
 	})}
 }
 
-// applyWatermarks stores and removes the watermarks of a source. It skips those of specifications that do not exist or are deleted, since
-// their steps are refused. A source that is catching up keeps its earlier time. What a watermark does not tell anew, such as the counts of
-// skipped records and gaps, stays as it was.
+// applyWatermarks stores and removes the watermarks of a source, one for each specification that it feeds. It skips specifications that do
+// not exist or are deleted, since their steps are refused. While a source is catching up, and so may send steps from any time, its
+// watermark keeps the time that it had. A watermark also carries statistics, such as counts of the source's skipped records and gaps; those
+// that the command leaves out stay as they were.
 func (c *Catalog) applyWatermarks(cmd *statev1.SetWatermarks) machine.Result {
 	if c.machine.Level < feature.EventTime {
 		return machine.Result{Err: feature.Refusal("a watermark needs", feature.EventTime, c.machine.Level, feature.UpgradeAll)}
@@ -80,8 +81,8 @@ func (c *Catalog) applyWatermarks(cmd *statev1.SetWatermarks) machine.Result {
 	return c.success(0, true)
 }
 
-// Watermarks lists the watermarks of a namespace by specification and source, for one specification unless spec is empty. The caller
-// must not change the messages.
+// Watermarks lists the watermarks of all sources of the specification spec or, if that is empty, of the whole namespace. They are sorted by
+// specification and source. The caller must not change the messages.
 func (c *Catalog) Watermarks(namespace, spec string) []*statev1.Watermark {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -89,8 +90,8 @@ func (c *Catalog) Watermarks(namespace, spec string) []*statev1.Watermark {
 }
 
 // Horizon returns a function that tells for each specification until when all its steps are stored: the earliest watermark of its sources.
-// No time counts as read while a source is catching up. The result is nil if there are no watermarks at all. The function works on a copy
-// and does not lock the catalog, so a shard may call it.
+// While one of them is catching up, and so may send steps from any time, the function returns the earliest possible time. Horizon returns
+// nil if there are no watermarks at all. The function works on a copy and does not lock the catalog, so a shard may call it.
 func (c *Catalog) Horizon() machine.Horizon {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -131,8 +132,9 @@ func (all watermarkTable) removeSpec(namespace, spec string) {
 	}
 }
 
-// inheritFromNamespace gives a specification a copy of the watermark of each source that reads for all specifications of the namespace,
-// unless it has one of that source. The source could not do that itself while it is stopped.
+// inheritFromNamespace gives a new specification a copy of the watermark of each source that feeds all specifications of the namespace,
+// unless it has a watermark of that source already. So its deadlines wait even for a source that is stopped, and cannot set a watermark
+// itself.
 func (all watermarkTable) inheritFromNamespace(namespace, spec string) {
 	for _, w := range all.list(namespace, "") {
 		inherited := &statev1.Watermark{
@@ -148,13 +150,13 @@ func (all watermarkTable) inheritFromNamespace(namespace, spec string) {
 	}
 }
 
-// MaxMemos bounds the memos of the sources of one specification; below feature level 10, of one namespace. It also bounds the memos whose
-// specifications were all deleted and removed, in all namespaces together.
+// MaxMemos is how many memos the sources of one specification may keep in the catalog; below feature level 10, the sources of one
+// namespace. The same limit applies to the memos whose specifications were all deleted and removed, in all namespaces together.
 const MaxMemos = 1024
 
-// sourceMemos has the memos of all sources, by namespace, source and key. A memo says what the positions of its source mean, such as its
-// offsets in a file. Shards keep these positions longer than the source has a watermark, and even than its specifications exist. So a memo
-// is removed only to stay within MaxMemos. The messages are replaced, never changed.
+// sourceMemos has the memos of all sources, by namespace, source and key. A memo tells a source's connector how to interpret the positions
+// that it has given to its records, such as offsets in a file. Shards still have these positions after the source's watermark, and even its
+// specifications, are gone. So a memo is removed only when there are too many (MaxMemos). The messages are replaced, never changed.
 type sourceMemos struct {
 	sorted.Tree[*statev1.SourceMemo]
 }
@@ -165,8 +167,9 @@ func newSourceMemos() sourceMemos {
 	})}
 }
 
-// applyMemo stores a source's memo, unless the memo with its key has the same or a higher revision. At the limit, a new memo evicts an old
-// one, or is refused. The result counts as changed if the catalog has this memo afterwards, so a retry gets the first answer.
+// applyMemo stores a source's memo, unless the stored memo with the same key has the same or a higher revision. If there are too many memos
+// (MaxMemos), a new one evicts an old one, or is refused. The result says "changed" whenever the catalog has this very memo afterwards, so
+// a retry gets the same answer as the first attempt.
 func (c *Catalog) applyMemo(m *statev1.SourceMemo) machine.Result {
 	if c.machine.Level < feature.Memos {
 		return machine.Result{Err: feature.Refusal("a memo needs", feature.Memos, c.machine.Level, feature.UpgradeAll)}
@@ -198,7 +201,7 @@ func (c *Catalog) applyMemo(m *statev1.SourceMemo) machine.Result {
 	return c.success(m.Revision, true)
 }
 
-// Memos lists the memos of a source by their keys. The caller must not change the messages.
+// Memos lists the memos that a source's connector has saved in the catalog, sorted by key. The caller must not change the messages.
 func (c *Catalog) Memos(namespace, source string) []*statev1.SourceMemo {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -217,9 +220,9 @@ func (all sourceMemos) list(namespace, source string) (list []*statev1.SourceMem
 	return list
 }
 
-// evictFor prepares for storing the new memo next: it removes one memo of each of next's specifications that has reached MaxMemos. If it
-// cannot, it returns an error and removes none. The sender of next is authorised only for the specifications of next, so a memo that also
-// has another specification is never evicted.
+// evictFor frees capacity for a new memo, the parameter next. For each specification of that memo that already has MaxMemos memos, it
+// removes an old one. If it cannot, it returns an error and removes none. The sender is authorised only for the specifications of the new
+// memo, so a memo that also belongs to another specification is never evicted. watermarks tells which sources are still running.
 func (all sourceMemos) evictFor(next *statev1.SourceMemo, watermarks watermarkTable) *refusal.Error {
 	kept := all.list(next.Namespace, "")
 	count := map[string]int{}
@@ -255,8 +258,9 @@ func (all sourceMemos) evictFor(next *statev1.SourceMemo, watermarks watermarkTa
 	return nil
 }
 
-// oldestEvictableMemo returns the oldest memo in list that may be evicted for the new memo next, or nil. That is a memo with the same
-// source and specifications as next, or a memo of a source that has ended, which means that it has none of the given watermarks.
+// oldestEvictableMemo returns the oldest memo in list that may be evicted for a new memo, the parameter next, or nil if none may. A memo
+// may be evicted if it has the same source and specifications as the new one, or if its source has ended. A source has ended if it has none
+// of the given watermarks.
 func oldestEvictableMemo(list []*statev1.SourceMemo, next *statev1.SourceMemo, watermarks []*statev1.Watermark) (oldest *statev1.SourceMemo) {
 	running := map[string]bool{}
 	for _, w := range watermarks {
@@ -270,8 +274,8 @@ func oldestEvictableMemo(list []*statev1.SourceMemo, next *statev1.SourceMemo, w
 	return oldest
 }
 
-// limitOrphans keeps at most MaxMemos orphans, the newest of all namespaces. An orphan is a memo for none of whose specifications exists
-// returns true. It is called when the catalog has removed the last version of a specification of the given namespace.
+// limitOrphans bounds the memos whose specifications are all gone, as the function exists tells. Of these it keeps the newest MaxMemos, in
+// all namespaces together. It is called when the catalog has removed the last version of a specification of the given namespace.
 func (all sourceMemos) limitOrphans(namespace string, exists func(namespace, name string) bool) {
 	if all.Len() <= MaxMemos || len(all.list(namespace, "")) == 0 {
 		return

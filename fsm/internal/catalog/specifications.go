@@ -20,19 +20,20 @@ import (
 
 // specVersion is one numbered version of a specification. Values are immutable.
 //
-// A key means the same definition for ever, even after the version is removed. New instances get the version that was introduced last,
-// which need not have the highest number. For example, introducing the definitions A, B and A again for "order" makes only the versions 1
-// and 2, and new orders get version 1.
+// A namespace, name and number mean the same definition for ever, even after the version is removed. New instances get the version that was
+// introduced last, which need not have the highest number. For example, introducing the definitions A, B and A again for "order" makes only
+// the versions 1 and 2, and new orders get version 1.
 type specVersion struct {
 	key        machine.SpecKey
 	definition *typesv1.Specification
-	// appliedAt is when the version was last introduced, in Unix nanoseconds.
+	// appliedAt is when the version was last introduced, that is, made the one that new instances get, in Unix nanoseconds.
 	appliedAt int64
-	// deleted is set when the specification is deleted: on all its versions, or at feature level 1 only on the
+	// deleted is set if the version's specification was deleted. A deletion sets it on all versions, but at feature level 1 only on the
 	// version that new instances got.
 	deleted bool
-	// introducedIndex orders the versions of a specification by their last introduction. It is the log index of that introduction, or
-	// higher if that is needed to exceed the other versions. It is 0 for versions of feature level 1.
+	// introducedIndex orders the versions of a specification by when they were last introduced; new instances get the version with the
+	// highest value. It is the log index of that introduction, or higher if that is needed to exceed the other versions. It is 0 for
+	// versions that were stored at feature level 1.
 	introducedIndex uint64
 }
 
@@ -66,8 +67,8 @@ func (c *Catalog) versions(namespace, name string) []*specVersion {
 	return list
 }
 
-// applyIntroduce makes the given definition the one that new instances get. If an earlier version has the same
-// definition, applyIntroduce restores that version, unless it was deleted or is being retired. So two programs
+// applyIntroduce makes the command's definition of a specification the one that new instances get. If an earlier version has the same
+// definition, new instances get that version again, unless it was deleted or is being retired. Otherwise it adds a version. So two programs
 // that keep introducing their own definitions switch between two versions, and create no more.
 func (c *Catalog) applyIntroduce(cmd *statev1.IntroduceSpecification, principal string) machine.Result {
 	content := &statev1.Introduction{}
@@ -93,7 +94,7 @@ func (c *Catalog) applyIntroduce(cmd *statev1.IntroduceSpecification, principal 
 			return c.success(v.key.Version, false)
 		}
 		if m, ok := c.models.Get(&specVersionModel{key: v.key}); !ok || m.retiring {
-			continue // the version cannot be restored: some shards may have dropped it
+			continue // a version that is being retired cannot be used again: some shards may have deleted their copy
 		}
 		again := *v
 		again.introducedIndex, again.appliedAt = next, c.machine.Now
@@ -114,8 +115,9 @@ func (c *Catalog) applyIntroduce(cmd *statev1.IntroduceSpecification, principal 
 	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: key.Version, Changed: true, Added: m.content.Len()}}
 }
 
-// checkRollout refuses an introduction that would begin or end a rollout if its author has not seen the newest version. Below
-// feature.Rollout, it refuses every rollout version.
+// checkRollout guards rollouts against concurrent changes. It refuses a new definition of a specification that would begin or end a
+// rollout, if another version was introduced after the one that the command's author has seen. Below the feature level feature.Rollout, it
+// refuses every rollout version.
 func (c *Catalog) checkRollout(cmd *statev1.IntroduceSpecification, content *statev1.Introduction) *refusal.Error {
 	def := content.GetSpecification()
 	if def.GetRollout() != nil && c.machine.Level < feature.Rollout {
@@ -132,8 +134,9 @@ func (c *Catalog) checkRollout(cmd *statev1.IntroduceSpecification, content *sta
 	return nil
 }
 
-// applySpecification is the legacy command of feature level 1 for what applyIntroduce does. It stores the definition as a new version with
-// an empty model, unless the newest version has that definition. It never restores an earlier version.
+// applySpecification applies the command with which feature level 1 gave a specification a new definition; later levels use applyIntroduce.
+// It stores the definition as a new version with an empty model, unless the newest version has that definition. It never goes back to an
+// earlier version with the same definition.
 func (c *Catalog) applySpecification(a *statev1.ApplySpecification) machine.Result {
 	def := &typesv1.Specification{}
 	if err := c.machine.Stage.Load(a.GetPayload(), def); err != nil {
@@ -162,7 +165,7 @@ func (c *Catalog) applySpecification(a *statev1.ApplySpecification) machine.Resu
 	return c.success(key.Version, true)
 }
 
-// checkDefinition refuses a definition that does not have the given name, or that has too many transitions.
+// checkDefinition refuses the definition of a specification if it does not have the given name, or has too many transitions.
 func checkDefinition(def *typesv1.Specification, name string) *refusal.Error {
 	if def.GetName() == "" || def.GetName() != name {
 		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification is named %q, not %q", def.GetName(), name)
@@ -206,7 +209,7 @@ func (c *Catalog) applyDeleteSpecification(d *statev1.DeleteSpecification) machi
 	return c.success(v.key.Version, true)
 }
 
-// flagDeleted replaces each of the versions by a copy that is flagged as deleted.
+// flagDeleted flags the given versions of a specification as deleted. Versions are immutable, so it replaces each by a flagged copy.
 func (c *Catalog) flagDeleted(versions []*specVersion) {
 	for _, old := range versions {
 		deleted := *old
@@ -219,7 +222,7 @@ func (c *Catalog) flagDeleted(versions []*specVersion) {
 type SpecView struct {
 	Key        machine.SpecKey
 	Definition *typesv1.Specification
-	// AppliedAt is when the version was last introduced.
+	// AppliedAt is when this version was last introduced, that is, made the one that new instances get.
 	AppliedAt time.Time
 	Model     ModelStatus
 }
@@ -272,7 +275,7 @@ func (c *Catalog) Specs(namespace string) []SpecView {
 	return list
 }
 
-// Versions lists the versions of a specification since it was last deleted, the most recently applied first.
+// Versions lists the versions that a specification has got since it was last deleted, the most recently introduced first.
 func (c *Catalog) Versions(namespace, name string) (list []SpecView) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -296,8 +299,9 @@ func (c *Catalog) Namespaces() (list []string) {
 	return slices.Compact(list)
 }
 
-// SameVersion returns the version of a specification that has the given definition, among the versions since its last deletion. Introducing
-// the definition would restore this version, unless new instances get it already or it is being retired.
+// SameVersion returns the number of the existing version of a specification that has the definition def, and false if there is none.
+// Versions from before the specification was last deleted do not count. If def were introduced, new instances would get this version and no
+// new one would be made, unless it is being retired.
 func (c *Catalog) SameVersion(namespace string, def *typesv1.Specification) (version uint64, ok bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -311,11 +315,11 @@ func (c *Catalog) SameVersion(namespace string, def *typesv1.Specification) (ver
 	return 0, false
 }
 
-// VersionForNew returns the version of a specification that a new instance gets. That is the requested version, but the newest if version
-// is 0, or if the requested or the newest one is a rollout version.
+// VersionForNew returns the version of a specification that a new instance gets. That is the version that the caller requests. It is the
+// newest instead if the caller requests 0, or if the requested or the newest one is a rollout version.
 //
-// If no new instance may begin with that version, refused says why. Even then the caller must send the request, with refused, to the shard:
-// if the shard has applied the request before, it returns the first answer.
+// If no new instance may begin with that version, the result refused says why. Even then the caller must send its request to begin the
+// instance, with that reason, to the shard: the request may be a retry, to which the shard returns its first answer.
 func (c *Catalog) VersionForNew(namespace, name string, version uint64) (v uint64, refused string) {
 	newest, ok := c.Spec(namespace, name, 0)
 	if !ok {
@@ -328,7 +332,8 @@ func (c *Catalog) VersionForNew(namespace, name string, version uint64) (v uint6
 	case !ok:
 		return version, NoSpec(namespace, name, version).Message
 	case newest.Definition.GetRollout() != nil, asked.Definition.GetRollout() != nil:
-		// A program keeps asking for the version that it got when it started, even if a rollout has begun or ended since.
+		// A program keeps asking for the version that it got when it started, even if a rollout has begun or ended since. So around a
+		// rollout, the newest version overrides the requested one.
 		return newest.Key.Version, ""
 	case asked.Model.Retiring:
 		return version, fmt.Sprintf("version %d of the specification %q is being retired: use a newer one", version, name)
@@ -336,8 +341,7 @@ func (c *Catalog) VersionForNew(namespace, name string, version uint64) (v uint6
 	return version, ""
 }
 
-// NoSpec returns the error for a version that does not exist or, if version is 0, for a specification that does
-// not exist.
+// NoSpec returns the "not found" error for a version of a specification or, if version is 0, for the specification as a whole.
 func NoSpec(namespace, name string, version uint64) *refusal.Error {
 	if version != 0 {
 		return refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q in the namespace %q", version, name, namespace)
@@ -353,16 +357,17 @@ func (c *Catalog) Deleted(key machine.SpecKey) bool {
 	return ok && v.deleted
 }
 
-// FirstVersion returns the first version that the specification got after it was last deleted, or key.Version if that is lower. Earlier
-// versions belong to a deleted specification of the same name.
+// FirstVersion returns the lowest version number of the specification that key names. A name may be deleted and used again, and the numbers
+// then go on; the versions from before the last deletion belong to the deleted specification, and do not count. The result is at most
+// key.Version.
 func (c *Catalog) FirstVersion(key machine.SpecKey) uint64 {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	return c.firstVersion(key)
 }
 
-// firstVersion returns the first version that the specification got after it was last deleted, or key.Version if that is lower. It also
-// counts the deleted versions that the catalog has removed. The caller holds the lock.
+// firstVersion returns the first version number that a specification got after its name was last deleted, or key.Version if that is lower.
+// It also allows for deleted versions that the catalog has already removed. The caller holds the lock.
 func (c *Catalog) firstVersion(key machine.SpecKey) uint64 {
 	afterRemoved := c.decisions.deletion(key.Namespace, key.Name).GetLastVersion() + 1
 	first := max(firstVersionAfterDeletion(c.versions(key.Namespace, key.Name)), afterRemoved)
@@ -382,9 +387,10 @@ func firstVersionAfterDeletion(versions []*specVersion) uint64 {
 	return first
 }
 
-// EndedRolloutAfter returns the rollout that the version key has ended, whose steps may still arrive. If key is itself a rollout version,
-// it returns the rollout that its old version has ended. It returns nil if there is no such rollout, if that began no later than after (in
-// Unix nanoseconds), and below feature.RolloutEnd.
+// EndedRolloutAfter returns the rollout that ended when the version of a specification named by key was introduced. Shards need it, since
+// steps from during the rollout may still arrive. If key names a rollout version, it returns the earlier rollout that ended with that one's
+// old version. It returns nil if there is no such rollout, if it began no later than the parameter after (in Unix nanoseconds), and below
+// the feature level feature.RolloutEnd.
 func EndedRolloutAfter(c *Catalog, key machine.SpecKey, after int64) *statev1.EndedRollout {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -411,8 +417,8 @@ func EndedRolloutAfter(c *Catalog, key machine.SpecKey, after int64) *statev1.En
 	return &statev1.EndedRollout{Bridge: definition, Began: began, Ended: end.appliedAt}
 }
 
-// leadingRolloutVersions returns the longest prefix of list whose versions are rollout versions from the same old version, and not deleted.
-// A rollout has several versions if it was corrected while it ran.
+// leadingRolloutVersions returns the versions at the start of list that belong to one rollout: they are rollout versions from the same old
+// version, and not deleted. A rollout has several versions if it was corrected while it ran.
 func leadingRolloutVersions(list []*specVersion) []*specVersion {
 	for i, v := range list {
 		r := v.definition.GetRollout()
@@ -423,8 +429,8 @@ func leadingRolloutVersions(list []*specVersion) []*specVersion {
 	return list
 }
 
-// endsRollout reports whether v has the old or the new definition of a rollout version, so that introducing v rolls it back or completes
-// it.
+// endsRollout reports whether introducing the version v ends the rollout of rolloutVersion. It does if v has the rollout's old definition,
+// which rolls it back, or its new definition, which completes it.
 func (v *specVersion) endsRollout(rolloutVersion *specVersion) bool {
 	r := rolloutVersion.definition.GetRollout()
 	return slices.ContainsFunc([][]byte{r.GetFrom(), r.GetTo()}, func(encoded []byte) bool {

@@ -15,13 +15,15 @@ import (
 
 // shardSplitState is the part of the catalog that tracks the splits of shards. Its messages and its list are replaced, never changed.
 //
-// The catalog records a split before the parent shard applies it, and publishes the child shard once that has a leader. In between it takes
-// no acknowledgement from the parent: it cannot tell whether the parent acted before it was divided, and so for the child too. Seals,
-// erasures and the retirement of versions therefore wait for a split, and need not keep one from beginning.
+// The catalog records a split before the parent shard applies it, and publishes the child shard once that has a leader. In between it
+// ignores the parent's confirmations of seals, erasures and retired versions: it cannot tell whether the parent applied them before it was
+// divided, and so for the child too. These operations therefore wait for a split to end, and need not keep one from beginning.
 type shardSplitState struct {
-	// wantedShards is how many shards the cluster should have. It is 0 until somebody asks for more shards.
+	// wantedShards is the number of shards that an operator has asked for, which the cluster reaches by splitting. It is 0 until somebody
+	// asks for more shards.
 	wantedShards uint32
-	// splits has the finished splits, in the order of their children. splitting is the one under way, or nil.
+	// splits has the finished splits, the oldest first, which is also the order of the ids of their child shards. splitting is the split
+	// that is under way, or nil.
 	splits    []*statev1.Split
 	splitting *statev1.Split
 }
@@ -43,8 +45,8 @@ func (c *Catalog) applySetShards(s *statev1.SetShards) machine.Result {
 	return c.success(0, changed)
 }
 
-// CheckShards returns an error if the cluster cannot be brought to the wanted number of shards: it cannot split shards yet, or the number
-// is above the limit, or below the present one.
+// CheckShards returns an error if the cluster cannot be brought to the wanted number of shards: its feature level is too low for splits, or
+// the number is above the maximum (ring.MaxShards), or below the present one, since shards cannot be merged.
 func (c *Catalog) CheckShards(wanted uint32) *refusal.Error {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -64,7 +66,7 @@ func (c *Catalog) checkShards(wanted uint32) *refusal.Error {
 	return nil
 }
 
-// applyBeginSplit records that a split is under way. There is at most one at a time, and it cannot be aborted.
+// applyBeginSplit records that the split of a shard is under way. There is at most one split at a time, and it cannot be aborted.
 func (c *Catalog) applyBeginSplit(s *statev1.Split) machine.Result {
 	switch {
 	case proto.Equal(s, c.splitting):
@@ -76,8 +78,8 @@ func (c *Catalog) applyBeginSplit(s *statev1.Split) machine.Result {
 	return c.success(0, true)
 }
 
-// applyFinishSplit completes a split: the child becomes a shard of the cluster, with its slots and its placement. The split need not be
-// recorded as under way, since a catalog that was recovered may have lost that record.
+// applyFinishSplit completes a split: the child becomes a shard of the cluster, with its slots and its placement. The catalog need not know
+// that the split had begun, since a recovery after the loss of its quorum may have dropped that log entry.
 func (c *Catalog) applyFinishSplit(s *statev1.Split) machine.Result {
 	switch {
 	case s.GetChild() <= c.shards:
@@ -91,22 +93,23 @@ func (c *Catalog) applyFinishSplit(s *statev1.Split) machine.Result {
 		&statev1.SlotRange{First: s.GetParentFirst(), Last: s.GetFirst() - 1, Shard: s.GetParent()},
 		&statev1.SlotRange{First: s.GetFirst(), Last: s.GetEnd() - 1, Shard: s.GetChild()})
 	c.shards++
-	c.shardOf, _ = expandSlotRanges(c.slots, c.shards) // isValidSplit has checked the slots
+	c.shardOf, _ = expandSlotRanges(c.slots, c.shards) // cannot fail: the split was checked above, so the ranges still cover all slots
 	c.placements = append(slices.Clip(c.placements), &statev1.ShardPlacement{Shard: s.GetChild(), Replicas: s.GetVoters(), Formed: true})
 	c.splits, c.splitting = append(slices.Clip(c.splits), s), nil
 	c.inheritAcknowledgements(s.GetParent(), s.GetChild())
 	return c.success(0, true)
 }
 
-// isValidSplit reports whether a split can be applied to the shards as the catalog has them: the parent is formed and has exactly the slots
-// that the split divides, both halves get slots, and the child gets the next shard id.
+// isValidSplit reports whether a split can be applied to the shards as the catalog has them: the parent's Raft group has had a leader, the
+// parent has exactly the slots that the split divides, both halves get slots, and the child gets the next shard id.
 func (c *Catalog) isValidSplit(s *statev1.Split) bool {
 	i := c.slotRangeIndex(s.GetParent())
 	return i >= 0 && slotsOfRange(c.slots[i]) == machine.WholeSlots(s) && machine.LeavesTwoShards(s) && s.GetChild() == c.shards+1 && c.placements[s.GetParent()-1].GetFormed()
 }
 
-// inheritAcknowledgements gives the child of a split the status of its parent: which mode revisions it has acknowledged, which versions it
-// has dropped, and which erasures wait for it. The child has the highest id, so these lists of shards stay sorted.
+// inheritAcknowledgements makes what the parent of a split has confirmed to the catalog count for the child too: the modes of models that
+// it has applied, and the retiring versions that it has deleted. Erasures that wait for the parent then also wait for the child. The child
+// has the highest id, so the catalog's lists of shards stay sorted.
 func (c *Catalog) inheritAcknowledgements(parent, child uint32) {
 	with := func(shards []uint32) []uint32 {
 		if slices.Contains(shards, parent) {
@@ -126,13 +129,14 @@ func (c *Catalog) inheritAcknowledgements(parent, child uint32) {
 
 // Layout is how the slots are divided among the shards. The caller must not change its messages.
 type Layout struct {
-	// Slots has the slots of each shard, from shard 1.
+	// Slots has the range of slots that each shard owns, indexed by shard id - 1.
 	Slots []machine.Slots
-	// Wanted is how many shards the cluster should have, at least as many as it has.
+	// Wanted is how many shards the cluster should have once all requested splits are done. It is never below the present number.
 	Wanted uint32
-	// Splits has the finished splits, the oldest first.
+	// Splits has the finished splits of shards, the oldest first.
 	Splits []*statev1.Split
-	// Splitting is the split that is under way, or nil. Its parent may have given the slots away already.
+	// Splitting is the split that is under way, or nil. Its parent shard may have handed the upper slots to the child already, although the
+	// layout still shows them as the parent's.
 	Splitting *statev1.Split
 }
 
@@ -157,7 +161,7 @@ func (c *Catalog) ShardOf(slot int) uint32 {
 	return c.shardOf[slot]
 }
 
-// Splitting returns the split that is under way, or nil.
+// Splitting returns the split of a shard that is under way, or nil. The caller must not change it.
 func (c *Catalog) Splitting() *statev1.Split {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -171,7 +175,8 @@ func (c *Catalog) Splits() (finished []*statev1.Split, splitting *statev1.Split)
 	return c.splits, c.splitting
 }
 
-// Origin returns the split that has made a shard, or is making it. It returns nil for any other shard.
+// Origin returns the split that has created a shard, or is creating it. It returns nil for a shard that the cluster has had from the start,
+// and for an unknown one.
 func (c *Catalog) Origin(shard uint32) *statev1.Split {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -188,7 +193,8 @@ func (c *Catalog) origin(shard uint32) *statev1.Split {
 	return nil
 }
 
-// FirstSlots returns the slots with which a shard began. It returns none for an unknown shard.
+// FirstSlots returns the slots that a shard owned when it was created, before any later split took some away. It returns an empty range for
+// an unknown shard.
 func (c *Catalog) FirstSlots(shard uint32) machine.Slots {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -204,7 +210,7 @@ func (c *Catalog) FirstSlots(shard uint32) machine.Slots {
 	return machine.Slots{}
 }
 
-// slotRangeIndex returns the index of a shard's range in c.slots, or -1 for an unknown shard.
+// slotRangeIndex returns the index of a shard's range in the catalog's list of slot ranges (c.slots), or -1 for an unknown shard.
 func (c *Catalog) slotRangeIndex(shard uint32) int {
 	return slices.IndexFunc(c.slots, func(r *statev1.SlotRange) bool { return r.GetShard() == shard })
 }

@@ -13,14 +13,15 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// MaxDecisions bounds the triage decisions of a cluster: the deviations whose state or owner somebody has set.
+// MaxDecisions is how many triage decisions the catalog keeps, one for each deviation whose state or owner somebody has set. The records of
+// deleted specifications count too. Beyond it, the oldest decisions are evicted, or new ones are refused.
 const MaxDecisions = 20_000
 
 // triageDecisions has the newest triage decision about each deviation: its state, such as known or fixed, and its owner. The entries are
 // ordered by namespace, specification and the id of the deviation. The messages are replaced, never changed.
 //
-// The entry with an empty id is no decision, but the deletion record of its specification, which says when that was last deleted. A
-// decision counts only if it is newer. For example, somebody marks a deviation of "order" as known, and "order" is then deleted and applied
+// An entry with an empty id is no decision, but a deletion record, which says when its specification was last deleted. A decision counts
+// only if it was made after that. For example, somebody marks a deviation of "order" as known, and "order" is then deleted and applied
 // again. If the same deviation occurs, it is open.
 type triageDecisions struct {
 	sorted.Tree[*statev1.Decision]
@@ -32,8 +33,8 @@ func newDecisions() triageDecisions {
 	})}
 }
 
-// applyMarkDeviations stores triage decisions about deviations or, if the command only assigns them, their owners. It does not check that
-// the deviations exist. Only shards know that, so the node that proposes the command has asked them.
+// applyMarkDeviations stores triage decisions about deviations, such as known or fixed. If the command has the flag Assign, it sets only
+// their owners. It does not check that the deviations exist. Only shards know that, so the node that proposes the command has asked them.
 func (c *Catalog) applyMarkDeviations(cmd *statev1.MarkDeviations, principal string) machine.Result {
 	if c.machine.Level < feature.Triage {
 		return machine.Result{Err: feature.Refusal("the state of a deviation needs", feature.Triage, c.machine.Level, feature.UpgradeAll)}
@@ -59,8 +60,8 @@ func (c *Catalog) applyMarkDeviations(cmd *statev1.MarkDeviations, principal str
 	return c.success(0, len(cmd.GetDecisions()) > 0)
 }
 
-// decide stores a copy of a triage decision, with the caller who made it and the time. An assigned owner stays, unless the decision names
-// another.
+// decide stores a copy of a triage decision, with the caller who made it and the time. If an owner was assigned to the deviation before,
+// that owner stays, unless the new decision names another.
 func (all triageDecisions) decide(d *statev1.Decision, principal string, now int64) {
 	d = proto.CloneOf(d)
 	d.Principal, d.Time = principal, now
@@ -70,8 +71,8 @@ func (all triageDecisions) decide(d *statev1.Decision, principal string, now int
 	all.Set(d)
 }
 
-// assign sets the owner of the deviation that d names to d.Owner, and keeps the rest of its triage decision. If there was no decision, it
-// stores one without a state.
+// assign makes d.Owner the owner of the deviation that d names, and keeps the rest of the stored triage decision about it. If there was no
+// decision, it stores one that says neither known nor fixed.
 func (all triageDecisions) assign(d *statev1.Decision, principal string, now int64) {
 	next := proto.CloneOf(all.current(d))
 	if next == nil {
@@ -91,9 +92,9 @@ func (all triageDecisions) current(d *statev1.Decision) *statev1.Decision {
 	return old
 }
 
-// evictOldest removes the oldest decisions, so that the decisions in next fit within MaxDecisions. Their deviations are open again. It
-// never removes a deletion record, nor a mark as known that has not expired by now. If there are too few others, it changes nothing and
-// returns false.
+// evictOldest removes the oldest triage decisions until the new ones, the parameter next, fit within MaxDecisions. The deviations of the
+// removed ones count as open again. It never removes the record of a specification's deletion, nor a mark as known that is still valid at
+// the time now. If there are too few others, it changes nothing and returns false.
 func (all triageDecisions) evictOldest(next []*statev1.Decision, now int64) bool {
 	if all.Len()+len(next) <= MaxDecisions {
 		return true
@@ -116,7 +117,7 @@ func (all triageDecisions) evictOldest(next []*statev1.Decision, now int64) bool
 	return true
 }
 
-// erase takes erased identifiers out of the texts that people wrote with their decisions.
+// erase takes erased identifiers out of the comments that people wrote with their triage decisions.
 func (all triageDecisions) erase(e machine.IdentifierEraser) {
 	for _, d := range all.Items() {
 		if d.Namespace == e.Namespace && e.EraseInText(d.Note) != d.Note {
@@ -127,8 +128,8 @@ func (all triageDecisions) erase(e machine.IdentifierEraser) {
 	}
 }
 
-// Decision returns the newest triage decision about the deviation with this id, or nil. For an empty id it returns the specification's
-// deletion record, whose time is when it was last deleted. The caller must not change the message.
+// Decision returns the newest triage decision about the deviation with this id, or nil. For an empty id it instead returns a
+// pseudo-decision whose time is when the specification was last deleted. The caller must not change the message.
 func (c *Catalog) Decision(namespace, spec, id string) *statev1.Decision {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()

@@ -11,67 +11,78 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// DeviationStats is what a machine knows about one deviating transition in one version of a specification: its verdict, how often it was
-// taken, and by which steps first and last. For example, if three orders take unpaid --[ship]-> shipped, there is one DeviationStats with
-// the Count 3, whose First and Last name steps of two of them.
+// DeviationStats is what a shard or the catalog knows about one deviating transition in one version of a specification: its verdict, how
+// often it was taken, and by which steps first and last. For example, if three orders of a shard take unpaid --[ship]-> shipped, the shard
+// has one DeviationStats with the Count 3, whose First and Last name steps of two of them.
 //
-// A value in a machine's tree of deviations is replaced, never changed, since snapshots and readers share it. Only a copy that nobody
-// shares yet, as from the judge's deviationFor, may be changed in place.
+// A value that a machine has stored is replaced, never changed, since the machine's snapshots and readers share it. Only a copy that nobody
+// shares yet, such as the judge makes to count a step (Judge.deviationFor), may be changed in place.
 //
-// A late step can withdraw a step of a deviation. The deviation then names an earlier one as its last. If none is left, it stays in its
-// version, so that the next such step is not sent to the catalog again, but no reader sees it.
+// A late step can show that a counted step was allowed after all, which is then withdrawn from the deviation. If that was the last step,
+// the deviation names an earlier one instead. If no step is left, readers no longer see the deviation, but the shard keeps it, so that it
+// does not tell the catalog of the same transition again.
 type DeviationStats struct {
-	// T is the deviating transition, by which the tree is sorted.
+	// T is the deviating transition. It is the key by which the deviations of a version of a specification are sorted.
 	T model.Transition
-	// Verdict, Reason, Explanation and Grade are from the gravest judgement of a step with T. Verdict is OK if none was judged.
+	// Verdict, Reason, Explanation and Grade come from the gravest judgement of a step with this transition; the catalog has the first that
+	// a shard reported. Reason is a code, and Explanation a sentence for people. Grade says how the model with this transition differs from
+	// the specification, such as EXTRA_BEHAVIOUR. Verdict is OK if no step was judged.
 	Verdict             typesv1.Verdict
 	Reason, Explanation string
 	Grade               string
-	// Count is the number of steps with T. First and Last name the first and the last of them, or are zero if that is not known.
+	// Count is how many steps took the deviating transition. First and Last name the first and the last of them, or are zero if that is not
+	// known. Only shards count: the catalog has just the first step that was reported to it.
 	Count       uint64
 	First, Last StepRef
-	// FirstAt and LastAt are the times at which First and Last were stored.
+	// FirstAt and LastAt are the times at which the first and the last step of the deviation were stored, in Unix nanoseconds.
 	FirstAt, LastAt int64
-	// FirstEvent and LastEvent are the event times of First and Last, or 0 if their senders gave none.
+	// FirstEvent and LastEvent are the event times of the first and the last step of the deviation, or 0 if their senders gave none.
 	FirstEvent, LastEvent int64
 	// Order and Joint are set only in the catalog. Order numbers the deviations of a model as they arrive there. Joint is the judgement of
 	// this deviation together with the harmless ones before it, or nil until the catalog's leader has made it.
 	Order uint64
 	Joint *typesv1.JointJudgement
-	// RunViolation is set only in a shard, and only if it took the run of an instance to prove that the specification forbids the step.
+	// RunViolation has the proof that the specification forbids a step of the deviation, if the transition alone did not show that, but
+	// only the instance's whole path through the specification (its run). It is nil otherwise, and in the catalog.
 	RunViolation *statev1.RunViolationRecord
-	// Consequences counts the later steps that were forbidden only as a result of a step with T. ConsequenceExamples has a few of their
-	// transitions. Only a shard has these.
+	// Consequences counts the later steps that were forbidden only because a step with this transition had led their instance to a wrong
+	// state. ConsequenceExamples has a few of their transitions. Only a shard has these.
 	Consequences        uint64
 	ConsequenceExamples []*typesv1.Transition
-	// StoredAt is when a shard stored the newest step or consequence. 0 means LastAt, so use LastStored to read it.
+	// StoredAt is when the shard stored the newest step of the deviation, or the newest consequence (a step that is forbidden only as its
+	// result). It may be 0, and then the last step's time counts, so read it with the method LastStored.
 	StoredAt int64
-	// ConsequenceHappened is when the last consequence happened; 0 if that is not known.
+	// ConsequenceHappened is when the last consequence of the deviation happened, or 0 if that is not known. A consequence is a later step
+	// that is forbidden only because the deviation had led its instance to a wrong state.
 	ConsequenceHappened int64
-	// Histogram counts the steps over time. It is empty before feature.Ledger.
+	// Histogram counts the steps of the deviation over time. It is empty below the feature level feature.Ledger.
 	Histogram ledger.Course
-	// Withdrawn and WithdrawnConsequences count what this shard has withdrawn although another shard had counted it, as before a split.
-	// Readers subtract them from the sum of all shards (package debt).
+	// Withdrawn counts the steps that this shard has found not to deviate after all, but that another shard had counted, as the parent did
+	// before a split. WithdrawnConsequences is the same for steps that were forbidden only as a result of the deviation. This shard cannot
+	// lower the other's counts, so readers subtract both from the sum of all shards (package debt).
 	Withdrawn, WithdrawnConsequences uint64
-	// Earlier has a few more steps with T, one of which becomes Last if that is withdrawn.
+	// Earlier names a few steps of the deviation from before its last one. If a late step shows that the last one was allowed after all,
+	// one of these replaces it.
 	Earlier []DeviationExample
 }
 
 const (
-	// MaxDeviations bounds the distinct deviations that a shard or the catalog keeps for one version of a specification. From
-	// feature.Lookup on, a shard that reaches it evicts the least important ones.
+	// MaxDeviations bounds the distinct deviating transitions that a shard or the catalog keeps for one version of a specification. From
+	// the feature level feature.Lookup on, a shard that reaches it evicts the least important ones.
 	MaxDeviations = 10_000
-	// MaxPending bounds the pending deviations of a learned model: those that were found harmless so far. Every step that the model lacks
-	// is judged alone, and together with them.
+	// MaxPending bounds the pending deviations of a learned model: those that were found harmless so far. Each new deviation is judged both
+	// alone and together with them, so the limit bounds that work. Further harmless deviations do not become pending.
 	MaxPending = 1_000
 )
 
-// Empty reports whether a deviation has neither steps nor consequences, counted or withdrawn, so that readers leave it out.
+// Empty reports whether a deviation has nothing to show, so that readers leave it out: it counts no step, no later step that was forbidden
+// as its consequence, and none that must be subtracted from another shard's counts.
 func (d *DeviationStats) Empty() bool {
 	return d.Count+d.Consequences+d.Withdrawn+d.WithdrawnConsequences == 0
 }
 
-// ConsequencesMessage returns the number and the examples of a deviation's consequences in the form of the API, or nil if it has none.
+// ConsequencesMessage returns the API's message about the later steps that were forbidden only as a consequence of the deviation: their
+// number and a few examples. It returns nil if there are none.
 func (d *DeviationStats) ConsequencesMessage() *typesv1.Consequences {
 	if d.Consequences == 0 {
 		return nil
@@ -79,10 +90,12 @@ func (d *DeviationStats) ConsequencesMessage() *typesv1.Consequences {
 	return &typesv1.Consequences{Count: d.Consequences, Examples: d.ConsequenceExamples}
 }
 
-// LastStored returns when the newest step or consequence of a deviation was stored.
+// LastStored returns when the newest step that counts under the deviation was stored: one with its transition, or one that was forbidden
+// only as a consequence of it.
 func (d *DeviationStats) LastStored() int64 { return max(d.StoredAt, d.LastAt) }
 
-// LastConsequence returns a time after which no consequence of a deviation happened, or 0 if it has none.
+// LastConsequence returns when the last step happened that was forbidden only as a consequence of the deviation, or an upper bound if that
+// time is not known. It returns 0 if there is no such step.
 func (d *DeviationStats) LastConsequence() int64 {
 	if d.Consequences == 0 {
 		return 0
@@ -90,20 +103,23 @@ func (d *DeviationStats) LastConsequence() int64 {
 	return cmp.Or(d.ConsequenceHappened, d.LastStored())
 }
 
-// LastHappened returns a time after which neither a step of a deviation nor a consequence happened.
+// LastHappened returns when the deviation last happened, or an upper bound of that time. Steps that were forbidden only as a consequence of
+// it count too.
 func (d *DeviationStats) LastHappened() int64 {
 	return min(max(cmp.Or(d.LastEvent, d.LastAt), d.LastConsequence()), d.LastStored())
 }
 
 const (
-	// maxEarlier bounds the steps that a deviation remembers besides its first and its last.
+	// maxEarlier bounds the steps that a deviation remembers besides its first and its last. They are spares, to be named as the last step
+	// if that one turns out to be allowed.
 	maxEarlier = 6
-	// settledAfter is the age from which a step will hardly be withdrawn. In DeviationStats.Earlier, younger steps do not push out the last
-	// step of that age.
+	// settledAfter is the age from which a deviating step is unlikely to be withdrawn by a late step. Among the spare steps that a
+	// deviation remembers (DeviationStats.Earlier), younger steps never push out the last one of that age, so one reliable example stays.
 	settledAfter = int64(time.Minute)
 )
 
-// DeviationExample names one step of a deviation. At is when it was stored, and EventTime when it happened, or 0 if its sender did not say.
+// DeviationExample names one step of a deviation. The field At is when the step was stored, and EventTime when it happened, or 0 if its
+// sender did not say.
 type DeviationExample struct {
 	Ref           StepRef
 	At, EventTime int64
@@ -111,8 +127,9 @@ type DeviationExample struct {
 
 func (s DeviationExample) happened() int64 { return cmp.Or(s.EventTime, s.At) }
 
-// AddEarlier adds a step to Earlier, the steps that can replace a withdrawn Last. If the list is full, it drops an old one. now is the time
-// of the log entry. Nobody may share Earlier.
+// AddEarlier remembers s as a spare step of the deviation, to be named as its last step if that one is withdrawn. If the list of spares
+// (Earlier) is full, an old one is removed. The parameter now is the time of the current log entry. The list is changed in place, so no
+// snapshot or reader may share it.
 func (d *DeviationStats) AddEarlier(s DeviationExample, now int64) {
 	if len(d.Earlier) == maxEarlier {
 		oldest := 0
@@ -124,8 +141,9 @@ func (d *DeviationStats) AddEarlier(s DeviationExample, now int64) {
 	d.Earlier = append(d.Earlier, s)
 }
 
-// RemoveExample takes a withdrawn step out of First, Last and Earlier, and fills First and Last from the other steps that it knows. If it
-// knows none, only their times stay. The caller has lowered Count; at 0, the times are cleared too.
+// RemoveExample stops the deviation from naming the step ref, which has turned out not to deviate. If that was its first or last step,
+// another step that it remembers replaces it; if it remembers none, only the time stays. The caller has already lowered the count of steps.
+// If that is 0, all steps and times are cleared.
 func (d *DeviationStats) RemoveExample(ref StepRef) {
 	d.Earlier = slices.DeleteFunc(d.Earlier, func(s DeviationExample) bool { return s.Ref == ref })
 	if d.Count == 0 {
@@ -157,7 +175,7 @@ func (d *DeviationStats) RemoveExample(ref StepRef) {
 	}
 }
 
-// Record returns the deviation as a record of a snapshot.
+// Record encodes the deviation as one record of a machine's snapshot.
 func (d *DeviationStats) Record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Deviation{Deviation: &statev1.DeviationRecord{
 		Transition: TransitionProto(d.T), Verdict: d.Verdict, Reason: d.Reason, Explanation: d.Explanation, Grade: d.Grade, Count: d.Count,
@@ -167,7 +185,7 @@ func (d *DeviationStats) Record() *statev1.Record {
 	}}}
 }
 
-// RestoreDeviation returns the deviation that a record of a snapshot describes.
+// RestoreDeviation decodes a deviation from its record in a machine's snapshot.
 func RestoreDeviation(d *statev1.DeviationRecord) *DeviationStats {
 	return &DeviationStats{
 		T: TransitionOf(d.GetTransition()), Verdict: d.GetVerdict(), Reason: d.GetReason(), Explanation: d.GetExplanation(), Grade: d.GetGrade(), Count: d.GetCount(),

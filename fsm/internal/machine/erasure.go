@@ -14,19 +14,19 @@ import (
 )
 
 // An erasure removes instances and every mention of them. It goes to the catalog first, which keeps it until every shard has applied it. So
-// it completes without its caller, and reaches the deviations that a restore has put on another shard than their instance. The catalog
-// erases its own copies last, when no shard can send new ones.
+// it completes even if its caller goes away. It also reaches every shard, which matters because restoring a backup may put a deviation on
+// another shard than the instance that it names. The catalog erases its own copies of deviations last, when no shard can send new ones.
 
-// ErasedID stands for the identifier of an erased instance in what stays: deviations and reports.
+// ErasedID is the placeholder for the id of an erased instance in the deviations and reports that outlive the instance.
 const ErasedID = ledger.ErasedID
 
-// ErasureMark says which erasures a machine has applied, and up to which entry its log may still name erased instances. It is zero before
-// the first erasure.
+// ErasureMark says which erasures (removals of instances and every mention of them) a machine has applied, and up to which entry its log
+// may still name erased instances. It is zero before the first erasure.
 type ErasureMark struct {
-	// Number is the newest erasure that the state reflects, together with all earlier ones.
+	// Number is the number of the newest erasure that the machine has applied. It has applied all erasures with lower numbers too.
 	Number uint64
-	// Index is the last log entry that may name something erased. Earlier snapshots may have it too.
-	// A verdict, a report or a catalog's note that was on its way during the erasure moves Index forward.
+	// Index is the index of the last log entry that may name an erased instance. Snapshots of the machine from before it may name one too.
+	// It moves forward when a command arrives that was made before the erasure ended and so may name one, such as a shard's report.
 	Index uint64
 }
 
@@ -34,13 +34,15 @@ type ErasureMark struct {
 type IdentifierEraser struct {
 	Namespace string
 	instances []*statev1.ErasedInstance
-	// through has the last incarnation to erase, by identifier.
+	// through has, for each erased id, the last incarnation to erase. An incarnation is one use of an id by an instance, so an instance
+	// that uses the id later is spared.
 	through map[string]uint64
-	// Ended is set if the erasure also concerns the values of all instances that have ended.
+	// Ended is set if the erasure also removes the metadata and step data that are left of all ended instances of the namespace.
 	Ended bool
 }
 
-// NewEraser returns the eraser for the instances that an erasure names. An instance without an incarnation stands for all incarnations.
+// NewEraser returns the eraser for the instances that an erasure names. An id may have been used by several instances, one after another.
+// If the erasure does not say up to which of them (the incarnation), it covers all.
 func NewEraser(e *statev1.Erasure) IdentifierEraser {
 	through := make(map[string]uint64, len(e.GetInstances()))
 	for _, in := range e.GetInstances() {
@@ -49,7 +51,7 @@ func NewEraser(e *statev1.Erasure) IdentifierEraser {
 	return IdentifierEraser{e.GetNamespace(), e.GetInstances(), through, e.GetEnded()}
 }
 
-// HasID reports whether the erasure names an id, in whatever incarnation. The caller must check the namespace.
+// HasID reports whether the erasure names any instance with this id, whichever use of the id that is. The caller must check the namespace.
 func (e IdentifierEraser) HasID(id string) bool { return e.through[id] != 0 }
 
 // Covers reports whether a step belongs to an instance that the erasure removes.
@@ -65,8 +67,8 @@ func (e IdentifierEraser) eraseInRef(ref StepRef) StepRef {
 	return ref
 }
 
-// EraseInDeviations replaces each deviation that names a step of an erased instance by a copy with ErasedID. The counts stay, since they
-// describe the program and not the instance.
+// EraseInDeviations replaces each deviation in tree that names a step of an erased instance by a copy with a placeholder (ErasedID) for the
+// instance's id. The counts stay, since they describe the program and not the instance.
 func (e IdentifierEraser) EraseInDeviations(tree sorted.Tree[*DeviationStats]) {
 	for _, d := range tree.Items() {
 		erased := func(s DeviationExample) bool { return e.Covers(s.Ref) }
@@ -82,8 +84,8 @@ func (e IdentifierEraser) EraseInDeviations(tree sorted.Tree[*DeviationStats]) {
 	}
 }
 
-// EraseInReports removes the ids, request ids and values of erased instances from the reports in log. The reports stay, or an erasure would
-// hide a deviation from a watcher that is behind.
+// EraseInReports removes the ids, request ids and data values of erased instances from a feed of reports, the parameter log. The reports
+// themselves stay, or an erasure would hide a deviation from a client that has not read that far in the feed yet.
 func (e IdentifierEraser) EraseInReports(log interface {
 	Rewrite(named func(id string) bool, change func(*statev1.ReportRecord))
 }) {
@@ -105,7 +107,8 @@ func (e IdentifierEraser) EraseInReports(log interface {
 	})
 }
 
-// EraseInText returns what a person has written with ErasedID for each erased id, except where the id is part of a longer word.
+// EraseInText returns a text that a person has written, with each erased id replaced by a placeholder (ErasedID). An id that is only part
+// of a longer word stays.
 func (e IdentifierEraser) EraseInText(text string) string {
 	for _, in := range e.instances {
 		id := in.GetId()
@@ -132,16 +135,18 @@ func inWord(r rune) bool {
 	return r <= unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '_')
 }
 
-// IsQuotedIn reports whether an explanation contains an erased id, even within a word: it may quote request ids, which programs often make
-// from the id of the instance.
+// IsQuotedIn reports whether the explanation of a finding contains an erased id, even within a word: an explanation may quote request ids,
+// which programs often make from the id of the instance.
 func (e IdentifierEraser) IsQuotedIn(explanation string) bool {
 	return slices.ContainsFunc(e.instances, func(in *statev1.ErasedInstance) bool { return strings.Contains(explanation, in.GetId()) })
 }
 
-// EraseValues removes all that a report quotes of metadata and of the data of steps.
+// EraseValues removes, in place, all values that the report of a finding quotes from the instance's metadata and from the data of its
+// steps.
 func EraseValues(r *statev1.ReportRecord) {
 	r.Data = ""
-	if f := r.Finding; f.GetRule() != "" { // the key of a timeout is its state
+	// Only the finding of a rule quotes values. That of a timeout has a key too, but this is the name of a state, and stays.
+	if f := r.Finding; f.GetRule() != "" {
 		f.Key, f.Values, f.FailedKeys = nil, nil, nil
 		if f.Text != "" {
 			f.Text = ErasedID
@@ -149,7 +154,8 @@ func EraseValues(r *statev1.ReportRecord) {
 	}
 }
 
-// HasValues reports whether EraseValues would change a report.
+// HasValues reports whether the report of a finding still quotes values from an instance's metadata or from the data of its steps, which an
+// erasure would have to remove (EraseValues).
 func HasValues(r *statev1.ReportRecord) bool {
 	f := r.GetFinding()
 	return r.GetData() != "" || f.GetRule() != "" && (len(f.Key)+len(f.Values)+len(f.FailedKeys) > 0 || f.Text != "" && f.Text != ErasedID)

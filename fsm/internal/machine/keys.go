@@ -21,12 +21,12 @@ func (k SpecKey) Compare(o SpecKey) int {
 	return cmp.Or(strings.Compare(k.Namespace, o.Namespace), strings.Compare(k.Name, o.Name), cmp.Compare(k.Version, o.Version))
 }
 
-// Proto returns the form of the key that commands carry.
+// Proto converts the key to the protobuf message that commands of the Raft log carry.
 func (k SpecKey) Proto() *statev1.SpecKey {
 	return &statev1.SpecKey{Namespace: k.Namespace, Name: k.Name, Version: k.Version}
 }
 
-// SpecKeyOf converts the key of a version of a specification from the form that commands carry.
+// SpecKeyOf converts the key of a version of a specification from the protobuf message that commands of the Raft log carry.
 func SpecKeyOf(k *statev1.SpecKey) SpecKey {
 	return SpecKey{Namespace: k.GetNamespace(), Name: k.GetName(), Version: k.GetVersion()}
 }
@@ -42,21 +42,21 @@ func (k Key) Compare(o Key) int {
 	return strings.Compare(k.ID, o.ID)
 }
 
-// Proto returns the form of the key that commands carry.
+// Proto converts the identifier to the protobuf message that commands of the Raft log carry.
 func (k Key) Proto() *statev1.Key { return &statev1.Key{Namespace: k.Namespace, Id: k.ID} }
 
-// KeyOf converts an identifier from the form that commands carry.
+// KeyOf converts an identifier from the protobuf message that commands of the Raft log carry.
 func KeyOf(k *statev1.Key) Key { return Key{Namespace: k.GetNamespace(), ID: k.GetId()} }
 
-// StepRef names one step, and never another one later. Incarnation distinguishes the instances that use an identifier
-// one after another: it is the log index of the initialisation, or higher if one log entry begins several of these
-// instances.
+// StepRef names one step, and never another one later. Key is the identifier of its instance, and Seq its sequence number there.
+// Incarnation distinguishes the instances that use an identifier one after another: it is the index of the log entry that began the
+// instance, or higher, as after a restore or if one log entry begins several of these instances.
 type StepRef struct {
 	Key
 	Incarnation, Seq uint64
 }
 
-// Compare orders references by key, incarnation and sequence number.
+// Compare orders references to steps by identifier, then by the instance's use of that identifier (incarnation), then by sequence number.
 func (r StepRef) Compare(o StepRef) int {
 	if c := r.Key.Compare(o.Key); c != 0 {
 		return c
@@ -64,12 +64,12 @@ func (r StepRef) Compare(o StepRef) int {
 	return cmp.Or(cmp.Compare(r.Incarnation, o.Incarnation), cmp.Compare(r.Seq, o.Seq))
 }
 
-// Proto returns the form of the reference that commands carry.
+// Proto converts the reference to a step to the protobuf message that commands of the Raft log carry.
 func (r StepRef) Proto() *statev1.StepRef {
 	return &statev1.StepRef{Key: r.Key.Proto(), Incarnation: r.Incarnation, Seq: r.Seq}
 }
 
-// StepRefOf converts the reference to a step from the form that commands carry.
+// StepRefOf converts the reference to a step from the protobuf message that commands of the Raft log carry.
 func StepRefOf(r *statev1.StepRef) StepRef {
 	return StepRef{Key: KeyOf(r.GetKey()), Incarnation: r.GetIncarnation(), Seq: r.GetSeq()}
 }
@@ -77,15 +77,15 @@ func StepRefOf(r *statev1.StepRef) StepRef {
 // SpecScope has the names of the specifications that a step may be meant for. An empty scope stands for all.
 //
 // A step may be held before its instance begins, when nobody knows the specification of the identifier yet. The instance may then begin
-// with a specification that the sender has no role for. So a held step has a scope, and is kept apart from instances and callers outside
-// it.
+// with a specification for which the step's sender is not authorised. So a held step has a scope, and is kept apart from instances and
+// callers of other specifications.
 type SpecScope []string
 
-// Has reports whether the scope includes the specification with a name.
+// Has reports whether the scope includes the specification named spec. An empty scope includes all.
 func (sc SpecScope) Has(spec string) bool { return len(sc) == 0 || slices.Contains(sc, spec) }
 
-// Within reports whether a caller has a role for each specification of the scope. specs has the names of those for which the caller has a
-// role, and is empty if it has one for all.
+// Within reports whether a caller is authorised for every specification of the scope. The parameter specs names the specifications for
+// which the caller is authorised, and is empty if that is all of them.
 func (sc SpecScope) Within(specs []string) bool {
 	if len(specs) == 0 {
 		return true

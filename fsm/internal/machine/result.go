@@ -6,9 +6,9 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Result is the outcome of one command of an entry: a value, whose type the Apply method of the machine
-// documents, or the reason why the machine refused the command. A refused command changed nothing, with one
-// exception: if it names a damaged upload, the machine drops the upload.
+// Result is the outcome of one command of a log entry: a value, whose type the Apply method of the machine documents, or the reason why the
+// machine refused the command. A refused command changed nothing, with one exception: if its payload was uploaded in chunks and has a wrong
+// checksum, the machine discards the chunks.
 type Result struct {
 	Value any
 	Err   *refusal.Error
@@ -24,7 +24,8 @@ func ErrLoading() *refusal.Error {
 	return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the cluster is being restored from a backup: try again when `spex restore` has finished")
 }
 
-// RefuseEarlyRecovery returns the result of a command for the recovery after a restore, if it comes below feature.Recovery.
+// RefuseEarlyRecovery returns the refusal of a command that recovers a shard or the catalog after the loss of its quorum, for a log that
+// has not yet reached the feature level which such recoveries need (feature.Recovery). The sender should try again.
 func RefuseEarlyRecovery() Result {
 	return Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the group has not reached feature level %d yet: try again", feature.Recovery)
 }

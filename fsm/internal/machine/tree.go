@@ -2,7 +2,8 @@ package machine
 
 import "github.com/spexio/spex/internal/sys/sorted"
 
-// NewTree returns a copy-on-write tree without locks: the lock of the machine guards it.
+// NewTree returns an empty copy-on-write tree that is sorted by less. It has no lock of its own: the lock of the shard or catalog that
+// holds it guards it.
 func NewTree[T any](less func(a, b T) bool) sorted.Tree[T] {
 	return sorted.New(less)
 }
