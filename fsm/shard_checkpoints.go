@@ -57,7 +57,7 @@ type pendingCheckpoint struct {
 func OpenShard(store kv.Store, cacheBytes int64) (*Shard, error) {
 	s := newShard(store, int(cacheBytes))
 	var values [2]string
-	if err := store.Get([][]byte{[]byte(kv.Head), {recordstore.ContentsKind}}, func(i int, value []byte) { values[i] = string(value) }); err != nil {
+	if err := store.Get([][]byte{[]byte(kv.Head), {recordstore.MetadataKind}}, func(i int, value []byte) { values[i] = string(value) }); err != nil {
 		return nil, fmt.Errorf("read the checkpoint: %w", err)
 	}
 	if values == [2]string{} {

@@ -294,7 +294,7 @@ func (s *Shard) Sweep() (more bool, err error) {
 		s.fail(err)
 		return true, s.Err()
 	}
-	at, _ := slices.BinarySearchFunc(batch.Pairs, byte(recordstore.ContentsKind), func(p kv.Pair, kind byte) int { return int(p.Key[0]) - int(kind) })
+	at, _ := slices.BinarySearchFunc(batch.Pairs, byte(recordstore.MetadataKind), func(p kv.Pair, kind byte) int { return int(p.Key[0]) - int(kind) })
 	batch.Pairs = slices.Insert(batch.Pairs, at, c.Pair())
 	batch.Pairs[at].Removed = true // the store must purge the earlier values of its metadata, which name instances
 	recordstore.TellRemovedBytes(rs.Store, swept)

@@ -58,7 +58,7 @@
 // A late step: "pay, at 10:01" arrives, and gets seq 3. StepsOvertakenBy finds that it belongs before pack. The shard adds it to a draft,
 // and calls [Judge.Revise]. An orderSearch has a replayer take the instance twice from a saved state: as it was, and with pay at rank 2 and
 // pack at rank 3. The second replay has no fault. [Judge.CommitRevision] compares the two, withdraws the forbidden pack from its deviation,
-// counts pay and pack as allowed, and makes the draft the instance. Had a fault remained among close steps, a orderSearchPlanner would have
+// counts pay and pack as allowed, and makes the draft the instance. Had a fault remained among close steps, an orderSearchPlanner would have
 // tried their other orders, and a fault that one of those avoids would be a possible deviation.
 //
 // A missing step: the sender of "ship, at 10:03" has to drop it, and tells Spex so. The shard adds a missing step with that action and time

@@ -35,27 +35,27 @@ const (
 	// maxProofReach applies to an instance with many races. The proof that no order avoids a fault may depend on at most this many steps
 	// after the fault, since only new evidence within that distance has the fault searched again.
 	maxProofReach = 32
-	// minScreenedSteps is how many steps before a change of a history a search examines at least, for faults that another order might
+	// minExaminedSteps is how many steps before a change of a history a search examines at least, for faults that another order might
 	// avoid.
-	minScreenedSteps = MaxReplayed * 3 / 4
+	minExaminedSteps = MaxReplayed * 3 / 4
 )
 
 // newOpenFaultFinder returns a finder for the open faults among the recent steps of the instance in, after the change c. It covers at least
 // the steps whose rank is the parameter from or higher. stored is the instance before the change; the two instances may be the same.
 func newOpenFaultFinder(j *Judge, version *SpecVersionState, in, stored *Instance, c revisionTrigger, from uint64) *openFaultFinder {
-	screen := &openFaultFinder{recentSteps: newRecentSteps(j, version, in, from), revisionTrigger: c, stored: stored, budget: stored.searchBudget(c, j.Entry.Now)}
-	screen.lastArrived, screen.firstAffected = screen.index(in.Seq), screen.firstFrom(c.rank)
-	lastRaces := screen.lastArrived > 0 && screen.maySwap(screen.lastArrived-1, screen.lastArrived)
+	finder := &openFaultFinder{recentSteps: newRecentSteps(j, version, in, from), revisionTrigger: c, stored: stored, budget: stored.searchBudget(c, j.Entry.Now)}
+	finder.lastArrived, finder.firstAffected = finder.index(in.Seq), finder.firstFrom(c.rank)
+	lastRaces := finder.lastArrived > 0 && finder.maySwap(finder.lastArrived-1, finder.lastArrived)
 	switch {
 	case !c.byStep():
-		screen.firstAffected = screen.Len()
+		finder.firstAffected = finder.Len()
 	// With few races, all recent steps count as affected: the change may remove all that spoke against another order of much earlier steps.
-	case (c.byEvidence || lastRaces) && !screen.isBusy():
-		screen.firstAffected = 0
-	case screen.lastArrived >= 0:
-		screen.firstAffected = min(screen.firstAffected, screen.firstRacingWith(screen.lastArrived))
+	case (c.byEvidence || lastRaces) && !finder.isBusy():
+		finder.firstAffected = 0
+	case finder.lastArrived >= 0:
+		finder.firstAffected = min(finder.firstAffected, finder.firstRacingWith(finder.lastArrived))
 	}
-	return screen
+	return finder
 }
 
 // openFaults returns the faults that another order might avoid, and that therefore need a search. It examines the faults that are stored

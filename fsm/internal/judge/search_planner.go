@@ -103,17 +103,17 @@ func (p *orderSearchPlanner) attempt(base *statev1.SavedState, budget int) *orde
 	if len(o.faults) == 0 && !p.version.hasRecentFault(o.best.rec.Live) {
 		return a
 	}
-	screen := newOpenFaultFinder(p.judge, p.version, o.best.rec.Live, p.rec.Live, p.revisionTrigger, min(base.Seq+1, p.rank-min(p.rank, minScreenedSteps)))
-	a.open, a.busy = screen.openFaults(o.faults), screen.isBusy()
+	finder := newOpenFaultFinder(p.judge, p.version, o.best.rec.Live, p.rec.Live, p.revisionTrigger, min(base.Seq+1, p.rank-min(p.rank, minExaminedSteps)))
+	a.open, a.busy = finder.openFaults(o.faults), finder.isBusy()
 	if slices.ContainsFunc(a.open, a.replaysStepOf) {
-		work := a.searchOrders(screen, max(budget, p.budget.shortPerStep*a.budgetedSteps()))
+		work := a.searchOrders(finder, max(budget, p.budget.shortPerStep*a.budgetedSteps()))
 		p.paidWork += max(work-freeWorkPerStep*a.budgetedSteps(), 0)
 	}
 	a.firstRacingRank = p.draft.Seq
 	for _, f := range a.open {
-		if i := screen.index(f.seq); i >= 0 {
-			a.firstRacingRank = min(a.firstRacingRank, screen.steps[screen.firstRacingWith(i)].rank)
-			a.hasStableFault = a.hasStableFault || !screen.mayBeAffected(i)
+		if i := finder.index(f.seq); i >= 0 {
+			a.firstRacingRank = min(a.firstRacingRank, finder.steps[finder.firstRacingWith(i)].rank)
+			a.hasStableFault = a.hasStableFault || !finder.mayBeAffected(i)
 		}
 	}
 	return a
@@ -145,21 +145,21 @@ type orderSearchAttempt struct {
 }
 
 // searchOrders has package reorder look for an order that avoids open faults, and makes that order the attempt's best one. The avoided
-// faults stop being open, and those that no order avoids are recorded as proved. screen has the instance's recent steps. budget limits the
+// faults stop being open, and those that no order avoids are recorded as proved. finder has the instance's recent steps. budget limits the
 // work, and the result is the work that was done, both in judged steps.
-func (a *orderSearchAttempt) searchOrders(screen *openFaultFinder, budget int) (work int) {
+func (a *orderSearchAttempt) searchOrders(finder *openFaultFinder, budget int) (work int) {
 	timeOrder, arranged := a.timeOrder, a.arrangement(a.best)
 	faults := slices.DeleteFunc(slices.Clone(timeOrder.faults), func(f faultKey) bool { return !f.isDeadline() && f.seq == 1 })
-	first := screen.Len() - len(arranged)
+	first := finder.Len() - len(arranged)
 	problem := reorder.Problem{Steps: len(arranged), Budget: budget}
 	for _, f := range faults {
 		step := len(arranged)
 		if !f.isDeadline() {
-			step = screen.index(f.seq) - first
+			step = finder.index(f.seq) - first
 		}
 		problem.Faults = append(problem.Faults, reorder.Fault{Step: step, Proved: !slices.Contains(a.open, f)})
 	}
-	res := reorder.Run(problem, newUndoableReplay(timeOrder, &screen.recentSteps, faults))
+	res := reorder.Run(problem, newUndoableReplay(timeOrder, &finder.recentSteps, faults))
 	if res.Order != nil {
 		a.orderSearch = timeOrder.rearranged(arranged, res.Order)
 	}
@@ -167,26 +167,26 @@ func (a *orderSearchAttempt) searchOrders(screen *openFaultFinder, budget int) (
 		switch v := res.Verdicts[i]; {
 		case v.Kind == reorder.Avoided:
 			a.open = slices.DeleteFunc(a.open, func(open faultKey) bool { return open == f })
-		case v.Kind == reorder.Proved && a.proofHolds(screen, f, first+v.Reached):
+		case v.Kind == reorder.Proved && a.proofHolds(finder, f, first+v.Reached):
 			a.proved = append(a.proved, f)
 		}
 	}
 	return res.Work
 }
 
-// proofHolds reports whether the attempt's proof that no order avoids the fault f can be relied on. screen has the instance's recent steps,
+// proofHolds reports whether the attempt's proof that no order avoids the fault f can be relied on. finder has the instance's recent steps,
 // and reached is the index there of the last step that the proof has judged.
 //
 // Only an instance with many races needs this check. Its order before the attempt's saved state was chosen among many. So that state must
 // be far from the fault, and must not follow an undecided fault. The proof must also end near the fault, since only a change near the fault
 // has it searched again.
-func (a *orderSearchAttempt) proofHolds(screen *openFaultFinder, f faultKey, reached int) bool {
-	i := screen.index(f.seq)
+func (a *orderSearchAttempt) proofHolds(finder *openFaultFinder, f faultKey, reached int) bool {
+	i := finder.index(f.seq)
 	if !a.busy || i < 0 {
 		return true
 	}
-	nearBase := a.base != beforeFirstStep && screen.steps[screen.firstRacingWith(screen.firstRacingWith(i))].rank <= a.base.Seq
-	endsNear := f.isDeadline() || reached <= i+maxProofReach && !screen.nextStepMayExtendProof(i, reached)
+	nearBase := a.base != beforeFirstStep && finder.steps[finder.firstRacingWith(finder.firstRacingWith(i))].rank <= a.base.Seq
+	endsNear := f.isDeadline() || reached <= i+maxProofReach && !finder.nextStepMayExtendProof(i, reached)
 	return endsNear && !nearBase && !a.draft.hasUndecidedBefore(a.base)
 }
 

@@ -73,8 +73,8 @@ func (c *RecordCodec) Unpack(key machine.Key, packed string, reader func() Segme
 	in.Meta, c.buf = rules.Data(meta), meta
 	in.History.First = d.uvarint()
 	var o *segmentDirectory
-	if in.History.First == outlineFollows {
-		o = d.outline()
+	if in.History.First == directoryFollows {
+		o = d.directory()
 		in.History.First = d.uvarint()
 	}
 	c.unpackHistory(&d, &in.History, in.CreatedAt)
@@ -185,7 +185,7 @@ func packInstance(b []byte, in *judge.Instance, flags byte, o *segmentDirectory)
 		b = packText(packText(b, key), value)
 	}
 	if o != nil {
-		b = packOutline(b, o)
+		b = packDirectory(b, o)
 	}
 	b = binary.AppendUvarint(b, in.History.First)
 	b = packHistory(b, &in.History, in.CreatedAt)

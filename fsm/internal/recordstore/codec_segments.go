@@ -96,12 +96,12 @@ func (o *segmentDirectory) join(r *judge.InstanceRecord, from SegmentReader) {
 	wellFormed(r.Window.Join(o.extents[RequestList], o.fingerprints, from.requests))
 }
 
-// outlineFollows is the value that announces the directory of segments in the packed head of a long record. It stands where other records
+// directoryFollows is the value that announces the directory of segments in the packed head of a long record. It stands where other records
 // have the sequence number of their first step, which is never 0.
-const outlineFollows = 0
+const directoryFollows = 0
 
-func packOutline(b []byte, o *segmentDirectory) []byte {
-	b = append(b, outlineFollows)
+func packDirectory(b []byte, o *segmentDirectory) []byte {
+	b = append(b, directoryFollows)
 	for _, e := range o.extents {
 		for _, n := range [...]int{e.Length, e.End, e.Elements} {
 			b = binary.AppendUvarint(b, uint64(n))
@@ -115,8 +115,8 @@ func packOutline(b []byte, o *segmentDirectory) []byte {
 	return packText(packText(b, o.fingerprints), o.oldestRequests)
 }
 
-// outline reads the directory of segments from the packed head of a long record. The caller has read the 0 that announces it.
-func (d *RecordDecoder) outline() *segmentDirectory {
+// directory reads the directory of segments from the packed head of a long record. The caller has read the 0 that announces it.
+func (d *RecordDecoder) directory() *segmentDirectory {
 	o := &segmentDirectory{}
 	for list := range o.extents {
 		length, end, elements := d.uvarint(), d.uvarint(), d.uvarint()

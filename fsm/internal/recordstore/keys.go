@@ -29,9 +29,9 @@ const (
 	// from the time of their last step, chiefly one of a rule. The value has the instance's incarnation and sequence number, and in a
 	// catch-all bucket its state, in the same form as for UpdatedKind.
 	DueKind = 'd'
-	// ContentsKind is the whole key under which the store describes itself (StoreMetadata). The value has the version of its format, the
+	// MetadataKind is the whole key under which the store describes itself (StoreMetadata). The value has the version of its format, the
 	// number of the next bucket, the shard's slots, and how far the keys of other slots are deleted after a split.
-	ContentsKind = 'm'
+	MetadataKind = 'm'
 	// CreatedKind begins the keys (namespace, time, id) of the index of instances by the time of their creation.
 	CreatedKind = 'n'
 	// SegmentKind begins the key (namespace, id, history or request window, number) of a segment of a long record. Segments have their own

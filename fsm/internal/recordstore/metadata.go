@@ -39,10 +39,10 @@ func (c *StoreMetadata) Pair() kv.Pair {
 	for _, n := range []uint32{c.nextBucket, c.Slots.First, c.Slots.End} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
-	return kv.Pair{Key: []byte{ContentsKind}, Value: append(b, c.SweepFrom...)}
+	return kv.Pair{Key: []byte{MetadataKind}, Value: append(b, c.SweepFrom...)}
 }
 
-// Load fills c from value, the stored form of the metadata (under the key ContentsKind), and reads the buckets from store. If the store has
+// Load fills c from value, the stored form of the metadata (under the key MetadataKind), and reads the buckets from store. If the store has
 // a format that this release does not know, the error wraps feature.ErrNewer.
 func (c *StoreMetadata) Load(store kv.Reader, value string) (err error) {
 	defer CatchMalformed(&err, "the list of contents")

@@ -24,9 +24,9 @@ type WriteBack struct {
 	// Cache is the cache whose records are written.
 	Cache   *RecordCache
 	changes []recordWrite
-	// contents is the store's metadata, with its buckets: at first as it is before this write, and once the batch is prepared, as it will
+	// metadata is the store's metadata, with its buckets: at first as it is before this write, and once the batch is prepared, as it will
 	// be afterwards.
-	contents StoreMetadata
+	metadata StoreMetadata
 	// deltas says, by bucket number, how this write changes each bucket that gains or loses records.
 	deltas map[uint32]*bucketDelta
 	// bucketNumbers finds the number of the bucket with a given specification version, state and flags, to put each written record into it.
@@ -67,7 +67,7 @@ type bucketDelta struct {
 // Freeze begins to write the records that are changed at this moment: it packs them into a new WriteBack, which later changes do not
 // affect. The previous WriteBack must have finished. The caller holds the lock for writing.
 func (rc *RecordCache) Freeze() *WriteBack {
-	w := &WriteBack{Cache: rc, contents: rc.StoreMetadata, changes: make([]recordWrite, len(rc.Changed))}
+	w := &WriteBack{Cache: rc, metadata: rc.StoreMetadata, changes: make([]recordWrite, len(rc.Changed))}
 	for i, c := range rc.Changed {
 		w.changes[i] = recordWrite{cached: c, summary: c.Summary, before: c.stored, ended: c.ended}
 		if c.borrowed > 0 && c.Open != nil {
@@ -84,10 +84,10 @@ func (rc *RecordCache) Freeze() *WriteBack {
 // Prepare fills the batch (Batch) that the caller then writes to the store: the changed records, the changes to the indexes and buckets,
 // and any further pairs that the caller passes. It needs no lock.
 func (w *WriteBack) Prepare(more ...kv.Pair) {
-	w.Batch = kv.Batch{Clear: w.contents.Obsolete, Pairs: append(make([]kv.Pair, 0, 4*len(w.changes)+8), more...)}
-	buckets := make(map[uint32]*IndexBucket, len(w.contents.Buckets))
-	maps.Copy(buckets, w.contents.Buckets)
-	w.contents.Buckets, w.contents.Obsolete = buckets, false
+	w.Batch = kv.Batch{Clear: w.metadata.Obsolete, Pairs: append(make([]kv.Pair, 0, 4*len(w.changes)+8), more...)}
+	buckets := make(map[uint32]*IndexBucket, len(w.metadata.Buckets))
+	maps.Copy(buckets, w.metadata.Buckets)
+	w.metadata.Buckets, w.metadata.Obsolete = buckets, false
 	w.deltas, w.bucketNumbers = map[uint32]*bucketDelta{}, make(map[BucketKey]uint32, len(buckets))
 	for number, c := range buckets {
 		w.bucketNumbers[c.BucketKey] = number
@@ -96,13 +96,13 @@ func (w *WriteBack) Prepare(more ...kv.Pair) {
 		w.addRecord(&w.changes[i])
 	}
 	for number, delta := range w.deltas {
-		c := buckets[number].recounted(delta.bySlot, w.contents.Slots)
+		c := buckets[number].recounted(delta.bySlot, w.metadata.Slots)
 		if buckets[number] = c; c.Count == 0 {
 			delete(buckets, number)
 		}
 		w.Batch.Pairs = append(w.Batch.Pairs, c.pair())
 	}
-	w.Batch.Pairs = append(w.Batch.Pairs, w.contents.Pair())
+	w.Batch.Pairs = append(w.Batch.Pairs, w.metadata.Pair())
 	slices.SortFunc(w.Batch.Pairs, func(a, b kv.Pair) int { return bytes.Compare(a.Key, b.Key) })
 }
 
@@ -110,7 +110,7 @@ func (w *WriteBack) Prepare(more ...kv.Pair) {
 // evicted from now on. The caller holds the lock for writing.
 func (w *WriteBack) Finish() {
 	rc := w.Cache
-	rc.StoreMetadata = w.contents
+	rc.StoreMetadata = w.metadata
 	rc.Writes++
 	for number, delta := range w.deltas {
 		if c := rc.Buckets[number]; c != nil {
@@ -170,7 +170,7 @@ func (w *WriteBack) addRecord(c *recordWrite) {
 		}
 		if now.Live {
 			delta.earliest = min(delta.earliest, now.At, now.Due)
-			indexValue = w.keep(appendIndexValue(w.allocate(len(now.State)), now, w.contents.Buckets[now.bucket].Flags.Has(IsCatchAll)))
+			indexValue = w.keep(appendIndexValue(w.allocate(len(now.State)), now, w.metadata.Buckets[now.bucket].Flags.Has(IsCatchAll)))
 		}
 	}
 	if value != nil || old.bucket != 0 {
@@ -214,7 +214,7 @@ func (w *WriteBack) addSegments(c *recordWrite) {
 			w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: keyOf(id)})
 		}
 	}
-	w.contents.HasSegments = true
+	w.metadata.HasSegments = true
 }
 
 // addAffectedKeys adds to the batch the changes of one instance's keys in the index of each deviation's instances. The parameter old has
@@ -251,7 +251,7 @@ func (w *WriteBack) indexKey(kind byte, key machine.Key, f *recordIndexFields) [
 		at = f.CreatedAt
 	case kind == SampleKind:
 		at = SampleHashOf(key.ID)
-		if at >= IndexedSampleHashes || !w.contents.Buckets[f.bucket].Flags.Has(HasUncheckedReasons) {
+		if at >= IndexedSampleHashes || !w.metadata.Buckets[f.bucket].Flags.Has(HasUncheckedReasons) {
 			return nil
 		}
 	}
@@ -295,9 +295,9 @@ func (w *WriteBack) bucketOf(key BucketKey) uint32 {
 		number, ok = w.bucketNumbers[key]
 	}
 	if !ok {
-		number = w.contents.nextBucket
-		w.contents.nextBucket++
-		w.bucketNumbers[key], w.contents.Buckets[number] = number, newBucket(key, number)
+		number = w.metadata.nextBucket
+		w.metadata.nextBucket++
+		w.bucketNumbers[key], w.metadata.Buckets[number] = number, newBucket(key, number)
 	}
 	return number
 }

@@ -53,9 +53,9 @@ func (w *Window) keptFingerprints() string {
 	return w.fingerprints[len(w.fingerprints)-fingerprintBytes*w.entries.Extent().Elements:]
 }
 
-// findInPieces returns the newest request with the id among those in the window's stored segments. It reads a segment only if the short
+// findInSegments returns the newest request with the id among those in the window's stored segments. It reads a segment only if the short
 // hash of an id in it matches.
-func (w *Window) findInPieces(id string) (newest Request, found bool) {
+func (w *Window) findInSegments(id string) (newest Request, found bool) {
 	if w.fingerprints == "" {
 		return Request{}, false
 	}
