@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 )
 
-// pieceKind begins the keys of pieces, as in package fsm.
+// pieceKind begins the keys of segments, like SegmentKind in fsm/internal/recordstore.
 const pieceKind = 'p'
 
 // InPieces returns how many of the instances have pieces in the stores below a directory that no process has open. It reads copies,
