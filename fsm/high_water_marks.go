@@ -74,7 +74,11 @@ func (ms *highWaterMarks) find(namespace string, group uint32, p judge.SourcePos
 	if ms.tree.Len() == 0 {
 		return nil
 	}
-	m, ok := ms.tree.From(&highWaterMark{namespace: namespace, group: group, SourcePosition: judge.SourcePosition{SourceSpecKey: judge.SourceSpecKey{Source: p.Source}}})
+	m, ok := ms.tree.From(&highWaterMark{
+		namespace:      namespace,
+		group:          group,
+		SourcePosition: judge.SourcePosition{SourceSpecKey: judge.SourceSpecKey{Source: p.Source}},
+	})
 	for ; ok && m.namespace == namespace && m.Source == p.Source && m.group == group; m, ok = ms.tree.After(m) {
 		if (m.Spec == p.Spec || m.Spec == "" || p.Spec == "") && m.Covers(p) {
 			return m
@@ -174,7 +178,11 @@ func (ms *highWaterMarks) addErased(key Key, rec *judge.InstanceRecord, now int6
 	if level < feature.ReadAgain || rec != nil && rec.Positions == nil {
 		return
 	}
-	m := highWaterMark{namespace: key.Namespace, group: groupOf(key), SourcePosition: judge.SourcePosition{SourceSpecKey: judge.SourceSpecKey{Source: anySource}, Time: now}}
+	m := highWaterMark{
+		namespace:      key.Namespace,
+		group:          groupOf(key),
+		SourcePosition: judge.SourcePosition{SourceSpecKey: judge.SourceSpecKey{Source: anySource}, Time: now},
+	}
 	ms.add(m, level)
 	if rec == nil {
 		return

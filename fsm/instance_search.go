@@ -150,14 +150,17 @@ func (s *Shard) selectsBucket(q *instanceSearch, c *recordstore.BucketKey) bool 
 	if q.onlyLegacyBuckets && c.Flags.Has(recordstore.HasUncheckedReasons) {
 		return false
 	}
-	wanted := recordstore.IsLive | recordstore.BucketFlags(judge.FlagIf(q.only.OffModel, uint64(recordstore.IsOffModel))|judge.FlagIf(q.only.Overdue, uint64(recordstore.IsOverdue))|judge.FlagIf(q.only.Findings, uint64(recordstore.HasFindings)))
+	wanted := recordstore.IsLive | recordstore.BucketFlags(judge.FlagIf(q.only.OffModel, uint64(recordstore.IsOffModel))|
+		judge.FlagIf(q.only.Overdue, uint64(recordstore.IsOverdue))|judge.FlagIf(q.only.Findings, uint64(recordstore.HasFindings)))
 	if c.Flags&wanted != wanted || c.Spec.Namespace != q.namespace || q.spec != "" && c.Spec.Name != q.spec {
 		return false
 	}
 	if c.VersionIsDropped(s.judge.Specs) || q.skipsBucket != nil && q.skipsBucket(c) {
 		return false
 	}
-	return c.Flags.Has(recordstore.IsCatchAll) || (q.state == "" || c.State == q.state) && (!q.only.Unfinished || s.judge.TerminalStatusOf(s.judge.Spec(c.Spec), c.State) < judge.UnconfirmedEnd)
+	return c.Flags.Has(recordstore.IsCatchAll) ||
+		(q.state == "" || c.State == q.state) &&
+			(!q.only.Unfinished || s.judge.TerminalStatusOf(s.judge.Spec(c.Spec), c.State) < judge.UnconfirmedEnd)
 }
 
 // inRange reports whether an instance comes after the cursor of the query, and lies within the query's bounds on time. r is the cursor of
@@ -167,7 +170,9 @@ func (q *instanceSearch) inRange(r recordstore.ListCursor, at, createdAt int64) 
 	if q.only.Created {
 		since = createdAt
 	}
-	return (q.after.ID == "" || q.after.Compare(r) < 0) && (q.only.Since.IsZero() || since > q.only.Since.UnixNano()) && (q.only.Until.IsZero() || at <= q.only.Until.UnixNano())
+	return (q.after.ID == "" || q.after.Compare(r) < 0) &&
+		(q.only.Since.IsZero() || since > q.only.Since.UnixNano()) &&
+		(q.only.Until.IsZero() || at <= q.only.Until.UnixNano())
 }
 
 // cursorOf returns the cursor of an instance in the order in which the query lists instances. The parameter at is the time of its last
@@ -188,7 +193,13 @@ func (q *instanceSearch) cursorOf(id string, at, createdAt int64) recordstore.Li
 func (s *Shard) searchStore(q *instanceSearch) (*storedInstanceSearch, error) {
 	for reads := 0; ; reads++ {
 		rs, writes := s.records, s.records.Writes
-		x := &storedInstanceSearch{instanceSearch: q, StoreMetadata: rs.StoreMetadata, store: rs.Store, limits: rs.Limits, selected: map[uint32]*recordstore.IndexBucket{}}
+		x := &storedInstanceSearch{
+			instanceSearch: q,
+			StoreMetadata:  rs.StoreMetadata,
+			store:          rs.Store,
+			limits:         rs.Limits,
+			selected:       map[uint32]*recordstore.IndexBucket{},
+		}
 		for number, c := range rs.Buckets {
 			if x.totalCount += c.Count; s.selectsBucket(q, &c.BucketKey) {
 				x.selected[number], x.selectedCount = c, x.selectedCount+c.Count
@@ -258,7 +269,8 @@ func (x *storedInstanceSearch) run() (err error) {
 // page is full, or when it has read too many records or bytes.
 func (x *storedInstanceSearch) walkIDs() error {
 	walked, bytes := 0, 0
-	from, to := recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace, ID: x.after.ID}), recordstore.KeyAfterPrefix(recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace}))
+	from, to := recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace, ID: x.after.ID}),
+		recordstore.KeyAfterPrefix(recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace}))
 	return x.ScanRecords(x.store, from, to, func(key Key, value []byte) bool {
 		x.atByteLimit = bytes >= x.limits.Bytes
 		x.more = x.atByteLimit || len(x.hits) > x.limit || walked-len(x.hits) == x.limits.MaxWalked
@@ -283,12 +295,13 @@ func (x *storedInstanceSearch) walkCreations() error {
 		first.Limit += x.limits.MaxFetched
 	}
 	from, to := x.timeRange(byCreation)
-	err := x.ScanIndex(x.store, recordstore.TimeIndexPrefix{Kind: recordstore.CreatedKind, Namespace: x.namespace}, from, to, true, func(in *recordstore.IndexEntry) bool {
-		if r := (recordstore.ListCursor{At: in.At, ID: in.ID}); x.after.ID == "" || x.after.Compare(r) < 0 {
-			first.Add(r)
-		}
-		return !first.Full || in.At >= first.Bound.At
-	})
+	err := x.ScanIndex(x.store, recordstore.TimeIndexPrefix{Kind: recordstore.CreatedKind, Namespace: x.namespace},
+		from, to, true, func(in *recordstore.IndexEntry) bool {
+			if r := (recordstore.ListCursor{At: in.At, ID: in.ID}); x.after.ID == "" || x.after.Compare(r) < 0 {
+				first.Add(r)
+			}
+			return !first.Full || in.At >= first.Bound.At
+		})
 	if err != nil {
 		return err
 	}

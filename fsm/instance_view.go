@@ -104,7 +104,16 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 		return StepView{}, false
 	}
 	st := v.history.At(seq)
-	s := StepView{Seq: seq, From: st.T.From, Action: st.T.Action, State: st.T.To, Kind: typesv1.StepKind(st.Kind), Time: time.Unix(0, st.Time), Verdict: st.Verdict, TimedOut: st.TimedOut || seq == v.timedOutSeq}
+	s := StepView{
+		Seq:      seq,
+		From:     st.T.From,
+		Action:   st.T.Action,
+		State:    st.T.To,
+		Kind:     typesv1.StepKind(st.Kind),
+		Time:     time.Unix(0, st.Time),
+		Verdict:  st.Verdict,
+		TimedOut: st.TimedOut || seq == v.timedOutSeq,
+	}
 	version, run := v.versionSpans.At(seq, v.version, v.run)
 	s.Outcome, s.Judgement = version.OutcomeAt(&v.history, run, seq)
 	version.AddFindings(&s.Outcome, st, v.Key.ID, v.versionSpans)
@@ -116,7 +125,12 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 		s.possible = new(own.InWords(v.Spec.Name))
 	}
 	if r := st.Extra; r.GetRevisedTime() != 0 {
-		s.Revision = &typesv1.Revision{Time: timestamppb.New(time.Unix(0, r.RevisedTime)), Conformance: r.FirstConformance, Transition: r.FirstTransition, BrokenRules: r.FirstBrokenRules}
+		s.Revision = &typesv1.Revision{
+			Time:        timestamppb.New(time.Unix(0, r.RevisedTime)),
+			Conformance: r.FirstConformance,
+			Transition:  r.FirstTransition,
+			BrokenRules: r.FirstBrokenRules,
+		}
 	}
 	return s, true
 }

@@ -194,7 +194,15 @@ func (lh lostCommitHandler) missingStepFor(in *judge.Instance, lost []uint64) *s
 		}
 	}
 	after := last + 1
-	return &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: after, Until: after, EventTime: after, Seq: in.Seq, Undone: undone}
+	return &statev1.MissingStep{
+		Reason:    missingstep.LostCommit,
+		Actions:   []string{missingstep.NoStep},
+		From:      after,
+		Until:     after,
+		EventTime: after,
+		Seq:       in.Seq,
+		Undone:    undone,
+	}
 }
 
 // forgetVersions removes the row versions from the steps of an outbox whose database has lost commits, since the database will give the
@@ -444,7 +452,13 @@ func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 		specs = machine.SpecScope{""}
 	}
 	for _, name := range specs {
-		q := instanceSearch{namespace: x.namespace, spec: name, only: Only{Since: x.earliestStoreTime()}, after: recordstore.ListCursor{ID: after}, limit: lossPageSize}
+		q := instanceSearch{
+			namespace: x.namespace,
+			spec:      name,
+			only:      Only{Since: x.earliestStoreTime()},
+			after:     recordstore.ListCursor{ID: after},
+			limit:     lossPageSize,
+		}
 		var cutAt *recordstore.ListCursor
 		end, more := x.shard.findInstances(q, func(hits []foundInstance) {
 			bytes := 0

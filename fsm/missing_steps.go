@@ -103,7 +103,9 @@ func (m missingStepRecorder) recordNotice(notice missingStepNotice) {
 // with an entry that may be for the same step. isNew is false if the step was recorded already: the caller then ignores the result. The
 // parameter missing is the new entry, which withEntry also completes from the notice. counted is set if rules remember steps with its
 // action, as in a total.
-func (m missingStepRecorder) withEntry(entries missingstep.Steps, missing *statev1.MissingStep, notice missingStepNotice, counted bool) (_ missingstep.Steps, isNew bool) {
+func (m missingStepRecorder) withEntry(
+	entries missingstep.Steps, missing *statev1.MissingStep, notice missingStepNotice, counted bool,
+) (_ missingstep.Steps, isNew bool) {
 	i := entries.Find(missing)
 	if m.entry.Level < feature.OneStep {
 		return entries.With(missing), i < 0
@@ -208,7 +210,9 @@ func (m missingStepRecorder) recordBeforeInit(rec *judge.InstanceRecord, notice 
 // excuseByUninserted handles a late step that cannot be inserted where it happened, and is about to be appended to the history instead. It
 // withdraws the findings of broken rules that the step could explain. It records no missing step, since the rules' totals include the step
 // from now on. Unless it is late only within the clock tolerance, the instance also remembers that it has a step out of order.
-func (m missingStepRecorder) excuseByUninserted(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step, req *judge.StepRequest, withinTolerance bool) {
+func (m missingStepRecorder) excuseByUninserted(
+	rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step, req *judge.StepRequest, withinTolerance bool,
+) {
 	in := rec.Live
 	if m.active() && !withinTolerance {
 		in.EditPossible().Unplaced = true
@@ -239,7 +243,13 @@ func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
 	m.shard.extendErasureIfGone(step.GetKey())
 	if !m.hasArrived(step) {
 		m.shard.lazyMigrator().migrateIfDue(m.shard.loadRecord(KeyOf(step.GetKey())))
-		m.recordNotice(missingStepNotice{step: step, reason: strings.Clone(c.GetMissing()), arrived: m.entry.Now, several: c.GetSeveral(), mayLower: c.GetHasNegative()})
+		m.recordNotice(missingStepNotice{
+			step:     step,
+			reason:   strings.Clone(c.GetMissing()),
+			arrived:  m.entry.Now,
+			several:  c.GetSeveral(),
+			mayLower: c.GetHasNegative(),
+		})
 	}
 	return Result{}
 }
@@ -416,7 +426,13 @@ func (m missingStepRecorder) recordRestored(rec *judge.InstanceRecord) (recorded
 	if last.MissedTransitionTimeout() {
 		from = max(from, version.TimeoutDueAfter(last)+1)
 	}
-	in.Missing = in.Missing.With(&statev1.MissingStep{Reason: missingstep.Restore, From: from, Until: m.entry.Now, Seq: in.Seq, MayLower: version.HasNegativeAmounts(in)})
+	in.Missing = in.Missing.With(&statev1.MissingStep{
+		Reason:   missingstep.Restore,
+		From:     from,
+		Until:    m.entry.Now,
+		Seq:      in.Seq,
+		MayLower: version.HasNegativeAmounts(in),
+	})
 	m.mergeIfTooMany(version, in)
 	return true
 }

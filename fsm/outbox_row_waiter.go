@@ -60,7 +60,8 @@ func (g outboxRowWaiter) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *sta
 		held.After, held.Observation.SourceBehind = []string{spec.Initialisation}, adopts(c)
 		return g.shard.holdStep(rec, key, held), true
 	case others == typesv1.OtherSources_OTHER_SOURCES_BEHIND:
-		return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "an earlier step of %q may still come from another source: send this step again", key.ID), true
+		return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
+			"an earlier step of %q may still come from another source: send this step again", key.ID), true
 	case len(contenders) > 0 && contenders[0].happened() <= c.GetEventTime():
 		g.adoptByFirst(key)
 	}
@@ -169,7 +170,8 @@ func adoptionDistance(version *judge.SpecVersionState, a, b *statev1.Step) int {
 // passed the earliest of them.
 func (g outboxRowWaiter) anyAdoptionDue(h Horizon) (due bool) {
 	g.shard.held.Scan(func(held *heldSteps) bool {
-		due = slices.ContainsFunc(held.steps, heldStep.waitsToAdopt) && !g.shard.sourcesAreBehind(held.key, h) && held.firstEnd().at <= g.entry.Now+int64(minSourceHold)
+		due = slices.ContainsFunc(held.steps, heldStep.waitsToAdopt) && !g.shard.sourcesAreBehind(held.key, h) &&
+			held.firstEnd().at <= g.entry.Now+int64(minSourceHold)
 		return !due
 	})
 	return due

@@ -81,7 +81,14 @@ func (s *Shard) DueWithoutPrunes(now time.Time, limit int, h Horizon) (due []Due
 func (s *Shard) Unreported(now time.Time, h Horizon) bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	d := &deadlineSearch{judge: &s.judge, records: s.records, now: now.UnixNano(), horizon: h, soonest: machine.NoDeadline, passed: recordstore.FirstNCollector[instanceDeadline]{Limit: 1, Compare: instanceDeadline.compare}}
+	d := &deadlineSearch{
+		judge:   &s.judge,
+		records: s.records,
+		now:     now.UnixNano(),
+		horizon: h,
+		soonest: machine.NoDeadline,
+		passed:  recordstore.FirstNCollector[instanceDeadline]{Limit: 1, Compare: instanceDeadline.compare},
+	}
 	if err := d.run(judge.PruneDeadline); err != nil {
 		s.fail(err)
 	}
@@ -107,7 +114,14 @@ func (s *Shard) listDue(now time.Time, limit int, h Horizon, kindLimit judge.Dea
 		return true
 	})
 	if len(due) != limit {
-		d := &deadlineSearch{judge: &s.judge, records: s.records, now: at, horizon: h, soonest: soonest, passed: recordstore.FirstNCollector[instanceDeadline]{Limit: math.MaxInt, Compare: instanceDeadline.compare}}
+		d := &deadlineSearch{
+			judge:   &s.judge,
+			records: s.records,
+			now:     at,
+			horizon: h,
+			soonest: soonest,
+			passed:  recordstore.FirstNCollector[instanceDeadline]{Limit: math.MaxInt, Compare: instanceDeadline.compare},
+		}
 		if limit > 0 {
 			d.passed.Limit = limit - len(due)
 		}
@@ -180,7 +194,8 @@ func (d *deadlineSearch) run(kindLimit judge.DeadlineKind) (err error) {
 			if kind == judge.RuleDeadline {
 				from = in.Due
 			}
-			if at := d.judge.DeadlineFromIndex(version, kind, from); in.Flags.Has(recordstore.FlagOfDeadline(kind)) && d.matters(at) && d.judge.DeadlineApplies(version, kind, in.State) {
+			if at := d.judge.DeadlineFromIndex(version, kind, from); in.Flags.Has(recordstore.FlagOfDeadline(kind)) && d.matters(at) &&
+				d.judge.DeadlineApplies(version, kind, in.State) {
 				d.add(instanceDeadline{kind, in.Spec, in.State, at, StepRef{Key: c.Key, Incarnation: in.Incarnation, Seq: in.Seq}})
 			}
 		}
@@ -203,7 +218,12 @@ func (d *deadlineSearch) run(kindLimit judge.DeadlineKind) (err error) {
 // time of the first index entry that it has found as the bucket's floor, where the next search begins to read.
 func (d *deadlineSearch) readBucket(bucket *recordstore.IndexBucket, kind judge.DeadlineKind) error {
 	version, floor, catchAll := d.judge.Spec(bucket.Spec), &bucket.Floors[kind], bucket.Flags.Has(recordstore.IsCatchAll)
-	index, earliest := bucket.Index(recordstore.UpdatedKind), instanceDeadline{kind: kind, spec: bucket.Spec, state: bucket.State, at: d.judge.DeadlineFromIndex(version, kind, floor.Load())}
+	index, earliest := bucket.Index(recordstore.UpdatedKind), instanceDeadline{
+		kind:  kind,
+		spec:  bucket.Spec,
+		state: bucket.State,
+		at:    d.judge.DeadlineFromIndex(version, kind, floor.Load()),
+	}
 	if kind == judge.RuleDeadline {
 		index.Kind, earliest.state = recordstore.DueKind, ""
 	}
@@ -335,8 +355,9 @@ func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
 	res.Pruned = true
 	s.judge.CountInstanceEnd(rec, impact.Pruned)
 	s.judge.Report(&statev1.ReportRecord{
-		Kind: typesv1.ReportKind_REPORT_KIND_PRUNED, Spec: rec.Spec.Proto(), Step: ref.Proto(), Transition: machine.TransitionProto(*rec.Live.History.At(rec.Live.Latest()).T),
-		State: rec.Live.State, Deadline: at,
+		Kind: typesv1.ReportKind_REPORT_KIND_PRUNED, Spec: rec.Spec.Proto(), Step: ref.Proto(),
+		Transition: machine.TransitionProto(*rec.Live.History.At(rec.Live.Latest()).T),
+		State:      rec.Live.State, Deadline: at,
 	})
 	if s.rememberInitRequest(rec, &rec.Window); s.machine.Level >= feature.Adoption && rec.Positions != nil {
 		rec.PrunedIn = rec.Live.State

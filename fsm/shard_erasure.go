@@ -88,7 +88,12 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 // high-water marks, so that a source that is read again does not bring the instance back.
 func (s *Shard) eraseRecord(rec *judge.InstanceRecord) {
 	if in := rec.Live; in != nil {
-		s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.Spec.Proto(), Step: in.Ref(rec.Key).Proto(), State: in.State})
+		s.judge.Report(&statev1.ReportRecord{
+			Kind:  typesv1.ReportKind_REPORT_KIND_DELETED,
+			Spec:  rec.Spec.Proto(),
+			Step:  in.Ref(rec.Key).Proto(),
+			State: in.State,
+		})
 		s.judge.CountInstanceEnd(rec, impact.Erased)
 		s.liveCount--
 	}
@@ -218,7 +223,8 @@ func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
 		return nil
 	}
 	s.machine.LastErasure.Index = s.machine.Index
-	err := Errorf(typesv1.Reason_REASON_OUTCOME_UNKNOWN, "this request began an instance that was erased since, and is not applied again: to begin a new instance, use a new request id")
+	err := Errorf(typesv1.Reason_REASON_OUTCOME_UNKNOWN,
+		"this request began an instance that was erased since, and is not applied again: to begin a new instance, use a new request id")
 	err.NotApplied = false
 	return err
 }
@@ -226,7 +232,8 @@ func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
 // expireErasedBeginnings forgets the requests that began erased instances, once their erasure is older than the time for which the shard
 // remembers request ids.
 func (s *Shard) expireErasedBeginnings() {
-	for b := &s.erasedInitRequests; len(b.batches) > 0 && s.isOutsideWindow(recordstore.TombstoneExpiry{At: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
+	for b := &s.erasedInitRequests; len(b.batches) > 0 &&
+		s.isOutsideWindow(recordstore.TombstoneExpiry{At: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
 		if s.machine.Level >= feature.ResetTime {
 			s.retention.forgottenThrough = max(s.retention.forgottenThrough, b.batches[0].GetTime())
 		}
@@ -247,7 +254,8 @@ func beginHashesOf(r *judge.InstanceRecord) (hashes []uint64) {
 		hashes = append(hashes, beginHash(r.Key, current))
 	}
 	for i := range r.Window.Len() {
-		if e := r.Window.At(i); (e.Kind == requests.Init || e.Kind == requests.Mock || e.Effect == judge.EffectBegan || e.Effect == judge.EffectAdopted) && e.ID != current {
+		if e := r.Window.At(i); (e.Kind == requests.Init || e.Kind == requests.Mock ||
+			e.Effect == judge.EffectBegan || e.Effect == judge.EffectAdopted) && e.ID != current {
 			hashes = append(hashes, beginHash(r.Key, e.ID))
 		}
 	}

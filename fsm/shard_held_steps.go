@@ -236,13 +236,16 @@ func (s *Shard) holdStep(rec *judge.InstanceRecord, key Key, c *statev1.Step) Re
 	switch {
 	case full && !old.steps[0].isAccessibleTo(rec, c.GetSpecs()):
 		return machine.Refuse(typesv1.Reason_REASON_HELD_LIMIT,
-			"%d steps of %q already wait for requests that they follow from: begin the instance, or wait until the first step is no longer held", len(old.steps), key.ID)
+			"%d steps of %q already wait for requests that they follow from: begin the instance, or wait until the first step is no longer held",
+			len(old.steps), key.ID)
 	case full:
 		return machine.Refuse(typesv1.Reason_REASON_HELD_LIMIT,
-			"%d steps of %q already wait for requests that they follow from, the first for %q: send that request, or wait until the first step is no longer held", len(old.steps), key.ID, old.steps[0].cmd.GetAfter()[0])
+			"%d steps of %q already wait for requests that they follow from, the first for %q: send that request, or wait until the first step is no longer held",
+			len(old.steps), key.ID, old.steps[0].cmd.GetAfter()[0])
 	case s.heldCount >= MaxHeld || s.heldBytes+st.size() > MaxHeldBytes:
 		return machine.Refuse(typesv1.Reason_REASON_HELD_LIMIT,
-			"the shard holds %d steps that wait for requests that they follow from, and has no room for more: use spex instance list --stuck to find the program whose steps are missing", s.heldCount)
+			"the shard holds %d steps that wait for requests that they follow from, and has no room for more: use spex instance list --stuck to find the program whose steps are missing",
+			s.heldCount)
 	}
 	var steps []heldStep
 	if old != nil {
@@ -457,7 +460,8 @@ func (s *Shard) removeHeldAfterUnknownSteps(key Key) []heldStep {
 	}
 	missing, done := s.missingCauses(rec), false
 	return s.removeHeld(key, func(rec *judge.InstanceRecord, st heldStep) bool {
-		first := !done && followsUnknownSteps(st.cmd) && len(judge.WithoutID(missing, st.cmd.GetRequestId())) == 0 && len(s.findCauses(rec, st.cmd).missing) == 0
+		first := !done && followsUnknownSteps(st.cmd) && len(judge.WithoutID(missing, st.cmd.GetRequestId())) == 0 &&
+			len(s.findCauses(rec, st.cmd).missing) == 0
 		first = first && !s.lacksBeginning(rec, st.cmd)
 		done = done || first
 		return first
@@ -651,7 +655,13 @@ func (s *Shard) reportLostStep(rec *judge.InstanceRecord, key Key, st heldStep, 
 	}
 	s.judge.ActivityOf(specKey).Lost++
 	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
-	report := &statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: specKey.Proto(), Step: StepRef{Key: key}.Proto(), State: t.To, Transition: t}
+	report := &statev1.ReportRecord{
+		Kind:       typesv1.ReportKind_REPORT_KIND_LOST_STEP,
+		Spec:       specKey.Proto(),
+		Step:       StepRef{Key: key}.Proto(),
+		State:      t.To,
+		Transition: t,
+	}
 	if st.until < s.machine.Now || s.machine.Level < LevelLookup {
 		report.Deadline = st.until
 	}
@@ -660,7 +670,14 @@ func (s *Shard) reportLostStep(rec *judge.InstanceRecord, key Key, st heldStep, 
 			t.From, report.State, report.Step = rec.Live.State, rec.Live.State, rec.Live.Ref(key).Proto()
 		}
 		report.EventTime, report.Data = st.cmd.GetEventTime(), st.cmd.GetData()
-		report.Lost = &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.arrived, EventTime: report.EventTime, LostTime: s.machine.Now, Reason: reason}
+		report.Lost = &statev1.LostStepRecord{
+			RequestId:  st.cmd.GetRequestId(),
+			Transition: t,
+			Time:       st.arrived,
+			EventTime:  report.EventTime,
+			LostTime:   s.machine.Now,
+			Reason:     reason,
+		}
 		s.keepLostStep(rec, key, report.Lost)
 	}
 	s.judge.Report(report)
@@ -674,7 +691,14 @@ func (s *Shard) reportLostStepByScope(rec *judge.InstanceRecord, key Key, st hel
 	sc := machine.SpecScope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // a sender's access rights may name one twice
 	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
 	lost := func() *statev1.LostStepRecord {
-		return &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.arrived, EventTime: st.cmd.GetEventTime(), LostTime: s.machine.Now, Reason: reason}
+		return &statev1.LostStepRecord{
+			RequestId:  st.cmd.GetRequestId(),
+			Transition: t,
+			Time:       st.arrived,
+			EventTime:  st.cmd.GetEventTime(),
+			LostTime:   s.machine.Now,
+			Reason:     reason,
+		}
 	}
 	if rec == nil || rec.Spec.Name == "" {
 		kept := lost()

@@ -76,7 +76,9 @@ func (s *Shard) PlanSiftedMigration(to SpecKey, first uint64, after string, test
 // PlanSelectedMigration is for Spex's own use. It plans one page of a migration as PlanMigration does. The parameter only selects the
 // instances, and receives further results. If it names superseded versions, the migration is lazy: the plan leaves out the finished
 // instances that can move with their next step. The command may then name no instance, and only change which version succeeds which.
-func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, only *sieve.Migration) (plan []Move, cmd *statev1.Command, next string, err error) {
+func (s *Shard) PlanSelectedMigration(
+	to SpecKey, first uint64, after string, only *sieve.Migration,
+) (plan []Move, cmd *statev1.Command, next string, err error) {
 	c := &statev1.MigrateInstances{Spec: to.Proto()}
 	migrator := s.lazyMigrator()
 	superseded := migrator.withPredecessors(to, only.Superseded)
@@ -146,7 +148,8 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 func (s *Shard) migrationTarget(to SpecKey) (*judge.SpecVersionState, *Error) {
 	version, err := s.versionForNewInstance(to, "")
 	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
-		err = Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "version %d of %q has no implementation model: import one before the migration", to.Version, to.Name)
+		err = Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND,
+			"version %d of %q has no implementation model: import one before the migration", to.Version, to.Name)
 	}
 	return version, err
 }
@@ -162,7 +165,9 @@ func (s *Shard) whyStays(rec *judge.InstanceRecord, to *judge.SpecVersionState) 
 	switch {
 	case in.Awaiting > 0 || s.heldStepsOf(rec.Key) != nil:
 		return staysBusy, ""
-	case s.expectsNoMoreSteps(in, to) && (from.PrunesLike(to.TimeSettings) || !to.HasState(in.State) && from.PruneTimeoutIn(in.State) == to.TimeSettings.PruneTimeoutIn(in.State)):
+	case s.expectsNoMoreSteps(in, to) &&
+		(from.PrunesLike(to.TimeSettings) ||
+			!to.HasState(in.State) && from.PruneTimeoutIn(in.State) == to.TimeSettings.PruneTimeoutIn(in.State)):
 		return staysFinished, ""
 	case !to.HasState(in.State):
 		return staysNoState, in.State
@@ -175,7 +180,8 @@ func (s *Shard) whyStays(rec *judge.InstanceRecord, to *judge.SpecVersionState) 
 func (s *Shard) expectsNoMoreSteps(in *judge.Instance, to *judge.SpecVersionState) bool {
 	_, expects := rules.Next(in.Rules)
 	expects = expects || s.judge.Spec(in.Spec).MayStay(in.State) || to.HasState(in.State) && to.MayStay(in.State)
-	return !expects && s.judge.TerminalStatusOf(s.judge.Spec(in.Spec), in.State) == judge.IsTerminal && (!to.HasState(in.State) || s.judge.TerminalStatusOf(to, in.State) == judge.IsTerminal)
+	return !expects && s.judge.TerminalStatusOf(s.judge.Spec(in.Spec), in.State) == judge.IsTerminal &&
+		(!to.HasState(in.State) || s.judge.TerminalStatusOf(to, in.State) == judge.IsTerminal)
 }
 
 // applyMigrate moves the instances that the command names to another version. For a lazy migration, it also makes that version the
@@ -284,7 +290,11 @@ func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, c
 		Step: func(n uint64) *rules.Step {
 			seq := steps[n-first]
 			st := in.History.At(seq)
-			seen := s.judge.RuleStep(to, in, seq, &judge.StepRequest{StepInput: st.StepInput, Arrived: st.Time, Sourced: reports && st.HasFlag(judge.FromSource)})
+			seen := s.judge.RuleStep(to, in, seq, &judge.StepRequest{
+				StepInput: st.StepInput,
+				Arrived:   st.Time,
+				Sourced:   reports && st.HasFlag(judge.FromSource),
+			})
 			if seen.Bounds && seen.MissingBefore == nil { // a missing step may matter to the new rules, if not to the old ones
 				seen.MissingBefore = excuser.MissingBefore(seq)
 			}
@@ -414,7 +424,9 @@ func ruleParts(s *typesv1.Specification) *typesv1.Specification {
 // pruned for now, as while a rule expects a step (blocked). Both are false if its version never prunes that state.
 func (s *Shard) pruneStatus(in *judge.Instance) (expired, blocked bool) {
 	version := s.judge.Spec(in.Spec)
-	if version.TimeSettings.PruneTimeoutIn(in.State) == 0 || version.TimeSettings.Prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.TerminalStatusOf(version, in.State) < judge.UnconfirmedEnd {
+	if version.TimeSettings.PruneTimeoutIn(in.State) == 0 ||
+		version.TimeSettings.Prunable == typesv1.PrunableStates_KIND_TERMINAL &&
+			s.judge.TerminalStatusOf(version, in.State) < judge.UnconfirmedEnd {
 		return false, false
 	}
 	at, ok := s.judge.DeadlineOf(judge.PruneDeadline, in)
@@ -585,7 +597,8 @@ func (d *lazyMigrationFilter) canDeferIn(from *judge.SpecVersionState, state str
 	if isTimed(from) || isTimed(to) {
 		return false
 	}
-	samePruning := from.TimeSettings.PrunesLike(to.TimeSettings) && (from.TimeSettings.PruneTimeoutIn(state) == 0 || s.judge.DeadlineApplies(to, judge.PruneDeadline, state))
+	samePruning := from.TimeSettings.PrunesLike(to.TimeSettings) &&
+		(from.TimeSettings.PruneTimeoutIn(state) == 0 || s.judge.DeadlineApplies(to, judge.PruneDeadline, state))
 	return samePruning && rules.Compare(from.RuleSet, to.RuleSet).CanWait(to.Table().Moves)
 }
 

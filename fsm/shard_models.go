@@ -23,7 +23,8 @@ func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
 	}
 	key := SpecKeyOf(c.GetSpec())
 	if content.GetSpecification() == nil || key.Version == 0 || c.GetMode() == typesv1.ModelMode_MODEL_MODE_UNSPECIFIED {
-		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the command to install %q lacks the definition, the version or the mode of the model", key.Name)
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
+			"the command to install %q lacks the definition, the version or the mode of the model", key.Name)
 	}
 	if _, err := judge.FrontiersOf(key.Name, content.GetFrontierTable()); err != nil {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "%v", err)
@@ -39,7 +40,8 @@ func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
 	} else if version != nil && c.GetModeRevision() < version.ModeRevision {
 		// The seal of a model relies on this check: a leader with an old view of the catalog must not bring back a mode, such as learning,
 		// that this shard has left.
-		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "mode revision %d of %q is older than this shard's %d", c.GetModeRevision(), key.Name, version.ModeRevision)
+		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE,
+			"mode revision %d of %q is older than this shard's %d", c.GetModeRevision(), key.Name, version.ModeRevision)
 	}
 	version = s.judge.SpecOrNew(key)
 	version.Define(content.GetSpecification())
@@ -84,7 +86,9 @@ func (s *Shard) applyExtend(c *statev1.ExtendModel) Result {
 		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED, "the specification %q is not installed on this shard", c.GetSpec().GetName())
 	}
 	if content.GetFromVersion() > version.ModelVersion {
-		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the changes of the model begin after version %d, but this shard has only version %d", content.GetFromVersion(), version.ModelVersion)
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
+			"the changes of the model begin after version %d, but this shard has only version %d",
+			content.GetFromVersion(), version.ModelVersion)
 	}
 	s.judge.ExtendModel(version, content)
 	return Result{}
@@ -127,7 +131,9 @@ func (s *Shard) applyMode(c *statev1.SetModelMode) Result {
 	version := s.judge.SpecOrNew(key)
 	sealed := c.GetMode() == typesv1.ModelMode_MODEL_MODE_SEALED
 	if sealed && version.Definition != nil && version.ModelVersion < c.GetModelVersion() {
-		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "the model of %q is at version %d on this shard, but the sealed model has version %d", key.Name, version.ModelVersion, c.GetModelVersion())
+		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE,
+			"the model of %q is at version %d on this shard, but the sealed model has version %d",
+			key.Name, version.ModelVersion, c.GetModelVersion())
 	}
 	version.Mode, version.ModeRevision = c.GetMode(), c.GetModeRevision()
 	s.judge.SoonestDeadline = 0
@@ -222,7 +228,14 @@ func (s *Shard) Cases(after StepRef, limit int) []Case {
 	}
 	s.judge.Awaiting.Ascend(&judge.AwaitingStep{Ref: after}, func(w *judge.AwaitingStep) bool {
 		if w.VersionsDecided && w.Ref != after {
-			list = append(list, Case{Ref: w.Ref, Spec: w.Spec, Transition: *w.Transition, ModelVersion: w.ModelVersion, PendingVersion: w.PendingVersion, Accepted: s.judge.Spec(w.Spec).Accepted.Len()})
+			list = append(list, Case{
+				Ref:            w.Ref,
+				Spec:           w.Spec,
+				Transition:     *w.Transition,
+				ModelVersion:   w.ModelVersion,
+				PendingVersion: w.PendingVersion,
+				Accepted:       s.judge.Spec(w.Spec).Accepted.Len(),
+			})
 		}
 		return len(list) < limit
 	})
@@ -249,7 +262,12 @@ func (s *Shard) Evidence(key SpecKey, modelVersion, pendingVersion uint64) (e Ev
 	if version == nil || version.Definition == nil || version.ModelVersion < modelVersion || version.PendingVersion < pendingVersion {
 		return Evidence{}, false
 	}
-	return Evidence{Definition: version.Definition, Model: version.Model.Through(modelVersion), Pending: version.Pending.Through(pendingVersion), Accepted: version.Accepted.Through(1)}, true
+	return Evidence{
+		Definition: version.Definition,
+		Model:      version.Model.Through(modelVersion),
+		Pending:    version.Pending.Through(pendingVersion),
+		Accepted:   version.Accepted.Through(1),
+	}, true
 }
 
 // VerdictResult is the result of the command RecordVerdict, by which the shard's leader gives a verdict to the step Ref, which awaits one.
@@ -271,7 +289,8 @@ func (s *Shard) applyVerdict(c *statev1.RecordVerdict) Result {
 	if brokenVerdicts && !ok {
 		overwriteVerdict(s, c)
 	}
-	if !ok || !w.VersionsDecided || judgement.GetModelVersion() != w.ModelVersion || judgement.GetSpecVersion() != w.Spec.Version || judgement.GetPendingVersion() != w.PendingVersion {
+	if !ok || !w.VersionsDecided || judgement.GetModelVersion() != w.ModelVersion ||
+		judgement.GetSpecVersion() != w.Spec.Version || judgement.GetPendingVersion() != w.PendingVersion {
 		return Result{Value: &VerdictResult{Ref: ref}}
 	}
 	switch judgement.GetVerdict() {

@@ -152,7 +152,8 @@ func (s *Shard) applyNewObservation(key Key, rec *judge.InstanceRecord, c *state
 		return refuseOtherIncarnation(rec, c.GetIncarnation())
 	case in != nil && o.GetSpec() != "" && o.GetSpec() != in.Spec.Name:
 		return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
-			"the identifier %q is in use by an instance of %s, not of %s: give the instances of each specification identifiers of their own, for example by a prefix", key.ID, in.Spec.Name, o.GetSpec())
+			"the identifier %q is in use by an instance of %s, not of %s: give the instances of each specification identifiers of their own, for example by a prefix",
+			key.ID, in.Spec.Name, o.GetSpec())
 	case in == nil && o.GetRefused() != "":
 		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", o.GetRefused())
 	case causes.gone != "" && (in != nil || o.GetMode() == statev1.Observation_MODE_UNSPECIFIED):
@@ -337,7 +338,8 @@ func (s *Shard) storeNoStep(key Key, rec *judge.InstanceRecord, c *statev1.Step,
 	// windows, and if the id is a UUIDv7, the position recognises a retry just as well. But any other id may be that of an event, which its
 	// producer may write again at a later position. And steps that name this request as their cause need the id.
 	_, timed := requests.TimeOf(req.ID)
-	remember := req.ID != "" && (!timed || c.GetObservation().GetPosition() == nil || effect == judge.EffectForgotten || len(c.GetAfter()) > 0 || s.heldStepsOf(key) != nil)
+	remember := req.ID != "" && (!timed || c.GetObservation().GetPosition() == nil || effect == judge.EffectForgotten ||
+		len(c.GetAfter()) > 0 || s.heldStepsOf(key) != nil)
 	if remember || effect == judge.EffectForgotten {
 		s.editRecord(key, rec, func(next *judge.InstanceRecord) {
 			if effect == judge.EffectForgotten {
@@ -390,7 +392,8 @@ func (s *Shard) lacksBeginning(rec *judge.InstanceRecord, c *statev1.Step) bool 
 	}
 	version, req := s.judge.Spec(in.Spec), judge.StepRequest{StepInput: judge.InputOf(c), Arrived: s.machine.Now}
 	req.OrderEvidence = judge.EvidenceOf(c, &req, s.machine.Now)
-	if !req.HasFlag(judge.Movable) || !s.judge.ReordersSteps(version, in) || !req.Precedes(first) || len(judge.WithoutID(c.GetAfter(), spec.Initialisation)) > 0 {
+	if !req.HasFlag(judge.Movable) || !s.judge.ReordersSteps(version, in) || !req.Precedes(first) ||
+		len(judge.WithoutID(c.GetAfter(), spec.Initialisation)) > 0 {
 		return false
 	}
 	// If the step and the adoption have one source, waiting is useless: the beginning would have arrived before both.

@@ -40,7 +40,9 @@ const (
 
 // lookUpPosition returns whether the position p was read for the identifier of an observation. last is the identifier's own position in
 // that source, or else the high-water mark that shows p as read, or else zero. p and rec may be nil.
-func (s *Shard) lookUpPosition(key Key, rec *judge.InstanceRecord, o *statev1.Observation, p *typesv1.Position) (last judge.SourcePosition, read positionReadStatus) {
+func (s *Shard) lookUpPosition(
+	key Key, rec *judge.InstanceRecord, o *statev1.Observation, p *typesv1.Position,
+) (last judge.SourcePosition, read positionReadStatus) {
 	if p == nil {
 		return last, positionUnread
 	}
@@ -165,7 +167,8 @@ func (s *Shard) checkSourceLimit(rec *judge.InstanceRecord, p *typesv1.Position)
 		return nil
 	}
 	return Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED,
-		"position.source %q is one too many: the instance %q has had %d sources within the request window. Give a source the same name each time it is read", p.GetSource(), rec.Key.ID, MaxSources)
+		"position.source %q is one too many: the instance %q has had %d sources within the request window. Give a source the same name each time it is read",
+		p.GetSource(), rec.Key.ID, MaxSources)
 }
 
 // evictableSource returns the index of the oldest position that an identifier can forget in favour of a new source, or -1. That is a global
@@ -189,7 +192,13 @@ func (s *Shard) editPosition(rec *judge.InstanceRecord, i int, edit func(*statev
 // positionOf converts a position of the API into the stored form. spec is the specification that the source's record is about, and time is
 // when it was read.
 func positionOf(p *typesv1.Position, spec string, time int64) judge.SourcePosition {
-	return judge.SourcePosition{SourceSpecKey: judge.SourceSpecKey{Source: p.GetSource(), Spec: spec}, Major: p.GetMajor(), Minor: p.GetMinor(), Global: p.GetGlobal(), Time: time}
+	return judge.SourcePosition{
+		SourceSpecKey: judge.SourceSpecKey{Source: p.GetSource(), Spec: spec},
+		Major:         p.GetMajor(),
+		Minor:         p.GetMinor(),
+		Global:        p.GetGlobal(),
+		Time:          time,
+	}
 }
 
 // dedupePosition returns the position that decides whether an observation is new, or nil if it has none. One record of a source may match

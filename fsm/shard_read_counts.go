@@ -32,7 +32,13 @@ type Stats struct {
 func (s *Shard) Stats() Stats {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	return Stats{Instances: s.liveCount, Awaiting: s.judge.Awaiting.Len(), Outbox: s.judge.CatalogQueue.Len(), Specs: len(s.judge.Specs) + s.dropped.Len(), Held: s.heldCount}
+	return Stats{
+		Instances: s.liveCount,
+		Awaiting:  s.judge.Awaiting.Len(),
+		Outbox:    s.judge.CatalogQueue.Len(),
+		Specs:     len(s.judge.Specs) + s.dropped.Len(),
+		Held:      s.heldCount,
+	}
 }
 
 // StateCount counts the instances of a version of a specification that are in one state.
@@ -104,7 +110,12 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 			q.limit -= max(len(hits), 1)
 			for _, h := range hits {
 				if in := s.records.RecordOf(h.CacheEntry).Instance(); in != nil {
-					counts[recordstore.BucketKey{Spec: h.Summary.Spec, State: strings.Clone(in.State), Flags: recordstore.HasUncheckedReasons, Unchecked: s.judge.Spec(in.Spec).UncheckedReasonsOf(in)}]++
+					counts[recordstore.BucketKey{
+						Spec:      h.Summary.Spec,
+						State:     strings.Clone(in.State),
+						Flags:     recordstore.HasUncheckedReasons,
+						Unchecked: s.judge.Spec(in.Spec).UncheckedReasonsOf(in),
+					}]++
 				}
 			}
 		})
@@ -125,10 +136,16 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 			}
 			list = append(list, ledger.Doubt{
 				Spec: c.Spec.Name, Version: c.Spec.Version, State: c.State, Instances: uint64(n), Unknown: unknown,
-				Unchecked: version.RuleSet.Names(d.UncheckedRules), OrderUnknown: d.Flags&judge.UncheckedOrder != 0, ImpossibleTime: d.Flags&judge.UncheckedTime != 0,
-				Unreported: version.RuleSet.Names(d.UnreportedRules), TimedOut: d.Flags&judge.UncheckedTimeout != 0, TimeoutUnreported: d.Flags&judge.UncheckedUnreportedTimeout != 0,
-				Excused: d.Flags&judge.UncheckedExcused != 0, Restored: d.Flags&judge.UncheckedRestored != 0, RestoreTime: s.restore.Ended,
-				Recovered: s.restore.recovery != nil,
+				Unchecked:         version.RuleSet.Names(d.UncheckedRules),
+				OrderUnknown:      d.Flags&judge.UncheckedOrder != 0,
+				ImpossibleTime:    d.Flags&judge.UncheckedTime != 0,
+				Unreported:        version.RuleSet.Names(d.UnreportedRules),
+				TimedOut:          d.Flags&judge.UncheckedTimeout != 0,
+				TimeoutUnreported: d.Flags&judge.UncheckedUnreportedTimeout != 0,
+				Excused:           d.Flags&judge.UncheckedExcused != 0,
+				Restored:          d.Flags&judge.UncheckedRestored != 0,
+				RestoreTime:       s.restore.Ended,
+				Recovered:         s.restore.recovery != nil,
 			})
 		}
 	})

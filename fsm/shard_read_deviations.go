@@ -140,8 +140,9 @@ func (sel DeviationSelection) keepWorst(all []selectedDeviation) []selectedDevia
 func (sel DeviationSelection) leaveOut(key SpecKey, d *machine.DeviationStats) {
 	if sel.LeftOut != nil {
 		sel.LeftOut(DeviationCount{
-			Spec: key, Transition: d.T, Steps: d.Count + d.Consequences, LastStored: d.LastStored(), Course: d.Histogram, Withdrawn: d.Withdrawn + d.WithdrawnConsequences,
-			Verdict: d.Verdict, WhileLearning: d.RunViolation.GetWhileLearning(),
+			Spec: key, Transition: d.T, Steps: d.Count + d.Consequences, LastStored: d.LastStored(), Course: d.Histogram,
+			Withdrawn: d.Withdrawn + d.WithdrawnConsequences,
+			Verdict:   d.Verdict, WhileLearning: d.RunViolation.GetWhileLearning(),
 		})
 	}
 }

@@ -61,7 +61,9 @@ func (s *Shard) Answer(ref StepRef) (*StepResult, bool) {
 		return nil, false
 	}
 	e, _ := r.Window.Of(ref.Incarnation, ref.Seq)
-	res := s.rebuildResponse(r, requests.Request{Incarnation: ref.Incarnation, Seq: ref.Seq, Effect: e.Effect, AfterForbidden: e.AfterForbidden}, model.Transition{})
+	res := s.rebuildResponse(r,
+		requests.Request{Incarnation: ref.Incarnation, Seq: ref.Seq, Effect: e.Effect, AfterForbidden: e.AfterForbidden},
+		model.Transition{})
 	res.Duplicate = false
 	return res, true
 }
@@ -94,7 +96,15 @@ func (s *Shard) Later(namespace, spec, state, after string, created bool, floor 
 // Search returns a page of a namespace's instances that pass a filter, the parameter only. The page has up to limit instances in the order
 // of their ids, and may be short. If more is set, the caller passes last as after for the next page.
 func (s *Shard) Search(namespace, spec, state, after string, only Only, limit int) (list []Candidate, last string, more bool) {
-	list, end, more := s.candidates(instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byID, after: recordstore.ListCursor{ID: after}, limit: limit})
+	list, end, more := s.candidates(instanceSearch{
+		namespace: namespace,
+		spec:      spec,
+		state:     state,
+		only:      only,
+		order:     byID,
+		after:     recordstore.ListCursor{ID: after},
+		limit:     limit,
+	})
 	return list, end.ID, more
 }
 
@@ -102,7 +112,15 @@ func (s *Shard) Search(namespace, spec, state, after string, only Only, limit in
 // first or, if only.Created is set, the newest instance. Instances of the same time are in the order of their ids. If more is set, the
 // caller passes last as after for the next page.
 func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, limit int) (list []Candidate, last Place, more bool) {
-	q := instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byLastStep, after: recordstore.ListCursor{At: after.At.UnixNano(), ID: after.ID}, limit: limit}
+	q := instanceSearch{
+		namespace: namespace,
+		spec:      spec,
+		state:     state,
+		only:      only,
+		order:     byLastStep,
+		after:     recordstore.ListCursor{At: after.At.UnixNano(), ID: after.ID},
+		limit:     limit,
+	}
 	if only.Created {
 		q.order = byCreation
 	}
@@ -221,12 +239,14 @@ func (s *Shard) candidate(r *judge.InstanceRecord, steps StepChoice) Candidate {
 func (s *Shard) viewOf(r *judge.InstanceRecord) *InstanceView {
 	in := r.Live
 	v := &InstanceView{
-		version: s.judge.Spec(in.Spec), versionSpans: s.judge.VersionSpansOf(r), Adopted: in.Adopted, positions: r.Positions.Clone(), rows: in.Rows, OrderUnknown: in.OrderUnknown, latestSeq: in.Latest(),
+		version: s.judge.Spec(in.Spec), versionSpans: s.judge.VersionSpansOf(r), Adopted: in.Adopted,
+		positions: r.Positions.Clone(), rows: in.Rows, OrderUnknown: in.OrderUnknown, latestSeq: in.Latest(),
 		LacksStep: len(in.Missing) > 0 || in.Possible.GetExcused() || in.Possible.GetUnplaced(), missing: in.Missing,
 		StateUnknown:       judge.FaultExcuser{Version: s.judge.Spec(in.Spec), In: in}.StateUnknown(),
 		possibleDeviations: in.PossibleDeviations(), resynced: in.Possible.GetResynced(),
 		Key: r.Key, Incarnation: in.Incarnation, Spec: in.Spec, CreatedAt: time.Unix(0, in.CreatedAt),
-		Seq: in.Seq, State: in.State, OffModel: in.OffModel, Awaiting: in.Awaiting, FirstKept: in.History.First, history: in.History, run: in.Run, rules: rules.Clone(in.Rules),
+		Seq: in.Seq, State: in.State, OffModel: in.OffModel, Awaiting: in.Awaiting,
+		FirstKept: in.History.First, history: in.History, run: in.Run, rules: rules.Clone(in.Rules),
 	}
 	v.RunViolation, v.Conformance = v.version.ViolationMessage(in.Run.ViolationFoundBy(in.Seq)), v.version.ConformanceOf(in)
 	if v.RunViolation == nil {

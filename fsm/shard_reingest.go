@@ -20,7 +20,8 @@ import (
 func (s *Shard) beginReingest(rec *judge.InstanceRecord, c *statev1.Step) *typesv1.ReadingResult {
 	o := c.GetObservation()
 	again := o.GetReading().GetAgain()
-	if again == 0 || o.GetPosition() == nil || rec == nil || rec.Positions == nil || slices.ContainsFunc(rec.Positions.List, func(p judge.SourcePosition) bool { return p.Read.GetAgain() >= again }) {
+	if again == 0 || o.GetPosition() == nil || rec == nil || rec.Positions == nil ||
+		slices.ContainsFunc(rec.Positions.List, func(p judge.SourcePosition) bool { return p.Read.GetAgain() >= again }) {
 		return nil
 	}
 	// The identifier may have been erased, and have come back with a later record of the source. To replace its instance would then bring

@@ -235,7 +235,8 @@ func (s *Shard) fillResponse(res *StepResult, rec *judge.InstanceRecord, e reque
 		res.Kind = typesv1.StepKind(st.Kind)
 		res.Outcome, res.Judgement = version.OutcomeAt(&inst.History, run, e.Seq)
 	} else {
-		res.Conformance = version.ConformanceFromVerdict(model.Transition{From: res.From, Action: res.Action, To: res.State}, res.Verdict, res.RunViolation.GetSeq() == e.Seq)
+		res.Conformance = version.ConformanceFromVerdict(model.Transition{From: res.From, Action: res.Action, To: res.State},
+			res.Verdict, res.RunViolation.GetSeq() == e.Seq)
 	}
 	if e.AfterForbidden {
 		blameImpliedStep(version, res, inst, run)
@@ -301,7 +302,14 @@ func (s *Shard) addContext(rec *judge.InstanceRecord, res *StepResult) {
 	}
 	in := rec.Live
 	// This view has only the fields that are needed to describe single steps (InstanceView.Step).
-	v := InstanceView{Key: rec.Key, version: s.judge.Spec(in.Spec), history: in.History, run: in.Run, versionSpans: s.judge.VersionSpansOf(rec), timedOutSeq: in.TimedOut}
+	v := InstanceView{
+		Key:          rec.Key,
+		version:      s.judge.Spec(in.Spec),
+		history:      in.History,
+		run:          in.Run,
+		versionSpans: s.judge.VersionSpansOf(rec),
+		timedOutSeq:  in.TimedOut,
+	}
 	res.Context = &StepContext{Meta: in.Meta.Map(), LastSteps: make([]StepView, 0, min(res.Ref.Seq, contextSteps))}
 	for _, seq := range in.History.UpTo(res.Ref.Seq, contextSteps) {
 		if step, ok := v.Step(seq); ok {
@@ -346,14 +354,16 @@ func refuseReusedID(id string) Result {
 // refuseForgottenID refuses a request whose id the shard may have forgotten. The error does not claim that the request was never applied.
 func refuseForgottenID(id string) Result {
 	res := machine.Refuse(typesv1.Reason_REASON_OUTCOME_UNKNOWN,
-		"the request id %q is older than the ids that the shard remembers: the request may have been applied before, and is not applied now. Read the instance to find out; if the request is new, check the clock of the program that made the id, and the alarms of `spex cluster status`", id)
+		"the request id %q is older than the ids that the shard remembers: the request may have been applied before, and is not applied now. Read the instance to find out; if the request is new, check the clock of the program that made the id, and the alarms of `spex cluster status`",
+		id)
 	res.Err.NotApplied = false
 	return res
 }
 
 // refuseNoInstance refuses a step whose identifier has no live instance.
 func refuseNoInstance(key Key) Result {
-	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
+	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
+		"there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
 }
 
 // refuseOtherIncarnation refuses a step that is meant for one incarnation of an identifier, the parameter asked, while the live instance in
@@ -365,7 +375,8 @@ func refuseOtherIncarnation(rec *judge.InstanceRecord, asked uint64) Result {
 
 // refuseCauseGone refuses a step whose cause, a request id, belongs to an instance that no longer exists.
 func refuseCauseGone(key Key, cause string) Result {
-	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
+	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
+		"the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
 }
 
 // noStepAnswer returns the response to a new request that adds no step to the history, such as an observation that changes nothing. effect

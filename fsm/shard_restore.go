@@ -105,7 +105,8 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 	case next.GetRevision() <= s.restore.State.GetRevision():
 		return Result{Value: res}
 	case loading && s.liveCount > 0 && !s.restore.loading:
-		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the shard has %d instances: a backup can be restored only into a fresh cluster", s.liveCount)
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
+			"the shard has %d instances: a backup can be restored only into a fresh cluster", s.liveCount)
 	case loading:
 		s.clearForRestore()
 		set := SettingsOf(next.GetSettings())

@@ -184,7 +184,17 @@ func writeAllSpecRecords(specs []*judge.SpecVersionState, dropped []droppedVersi
 
 // writeSpecRecords emits the snapshot records of one version: its definition, the sets of transitions of its model, and its deviations.
 func writeSpecRecords(version *judge.SpecVersionState, emit func(*statev1.Record) error) error {
-	rec := &statev1.SpecRecord{Spec: version.Key.Proto(), Specification: version.Definition, Mode: version.Mode, ModeRevision: version.ModeRevision, ModelVersion: version.ModelVersion, PendingVersion: version.PendingVersion, FrontierTable: version.FrontierTable, Overflow: version.Overflow, RuleCounts: version.RuleCounts}
+	rec := &statev1.SpecRecord{
+		Spec:           version.Key.Proto(),
+		Specification:  version.Definition,
+		Mode:           version.Mode,
+		ModeRevision:   version.ModeRevision,
+		ModelVersion:   version.ModelVersion,
+		PendingVersion: version.PendingVersion,
+		FrontierTable:  version.FrontierTable,
+		Overflow:       version.Overflow,
+		RuleCounts:     version.RuleCounts,
+	}
 	rec.PredatesOrder = version.PredatesOrder
 	rec.EndedRollout = version.Rollout.Stored()
 	rec.Heir = version.Successor.Record
@@ -194,7 +204,12 @@ func writeSpecRecords(version *judge.SpecVersionState, emit func(*statev1.Record
 	for _, set := range []struct {
 		id  statev1.ModelRecord_Set
 		set versioned.Set
-	}{{statev1.ModelRecord_SET_MODEL, version.Model}, {statev1.ModelRecord_SET_LEARNED, version.Learned}, {statev1.ModelRecord_SET_PENDING, version.Pending}, {statev1.ModelRecord_SET_ACCEPTED, version.Accepted}} {
+	}{
+		{statev1.ModelRecord_SET_MODEL, version.Model},
+		{statev1.ModelRecord_SET_LEARNED, version.Learned},
+		{statev1.ModelRecord_SET_PENDING, version.Pending},
+		{statev1.ModelRecord_SET_ACCEPTED, version.Accepted},
+	} {
 		if err := machine.WriteTransitionRecords(set.set, set.id, emit); err != nil {
 			return err
 		}
@@ -204,7 +219,17 @@ func writeSpecRecords(version *judge.SpecVersionState, emit func(*statev1.Record
 
 // writeInstanceRecords emits the snapshot records of one identifier: its instance or tombstone, its history, and its request window.
 func writeInstanceRecords(r *judge.InstanceRecord, emit func(*statev1.Record) error) error {
-	rec := &statev1.InstanceRecord{Key: r.Key.Proto(), Incarnation: r.Incarnation, Spec: r.Spec.Proto(), DeletedAt: r.DeletedAt, EvictedThrough: r.Window.EvictedThrough, Lost: r.Lost, Earlier: r.EarlierVersions, Positions: r.Positions.Records(), State: r.PrunedIn}
+	rec := &statev1.InstanceRecord{
+		Key:            r.Key.Proto(),
+		Incarnation:    r.Incarnation,
+		Spec:           r.Spec.Proto(),
+		DeletedAt:      r.DeletedAt,
+		EvictedThrough: r.Window.EvictedThrough,
+		Lost:           r.Lost,
+		Earlier:        r.EarlierVersions,
+		Positions:      r.Positions.Records(),
+		State:          r.PrunedIn,
+	}
 	rec.Missing = *r.MissingSteps()
 	for _, a := range r.Window.Ahead() {
 		rec.AheadTimes, rec.AheadHashes = append(rec.AheadTimes, a.Time), append(rec.AheadHashes, a.Hash)
@@ -232,7 +257,8 @@ func writeInstanceRecords(r *judge.InstanceRecord, emit func(*statev1.Record) er
 		for ; i < r.Window.Len() && len(part.Entries) < machine.ItemsPerRecord; i++ {
 			e := r.Window.At(i)
 			part.Entries = append(part.Entries, &statev1.SeenRecord{
-				RequestId: e.ID, Hash: e.Hash, At: e.At, Kind: uint32(e.Kind), Incarnation: e.Incarnation, Seq: e.Seq, FromState: e.From, Verdict: e.Verdict, Index: e.Index, Broken: e.Broken,
+				RequestId: e.ID, Hash: e.Hash, At: e.At, Kind: uint32(e.Kind), Incarnation: e.Incarnation, Seq: e.Seq,
+				FromState: e.From, Verdict: e.Verdict, Index: e.Index, Broken: e.Broken,
 				Effect: typesv1.Effect(e.Effect), AfterForbidden: e.AfterForbidden,
 			})
 		}
@@ -304,11 +330,13 @@ func (s *Shard) replaceState(next *Shard) {
 	s.applying, s.headIsStale, s.unfinished = false, false, nil
 	s.checkpointed.Store(next.Checkpointed())
 	s.unwritten.Store(0)
-	s.machine.Index, s.machine.Now, s.machine.NewestLedTerm, s.machine.Stage = next.machine.Index, next.machine.Now, next.machine.NewestLedTerm, next.machine.Stage
+	s.machine.Index, s.machine.Now, s.machine.NewestLedTerm, s.machine.Stage =
+		next.machine.Index, next.machine.Now, next.machine.NewestLedTerm, next.machine.Stage
 	s.records, s.judge.Specs, s.dropped, s.judge.Awaiting = next.records, next.judge.Specs, next.dropped, next.judge.Awaiting
 	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
 	s.heldByNamespace = next.heldByNamespace
-	s.judge.CatalogQueue, s.judge.NextQueueID, s.judge.Reports, s.liveCount = next.judge.CatalogQueue, next.judge.NextQueueID, next.judge.Reports, next.liveCount
+	s.judge.CatalogQueue, s.judge.NextQueueID, s.judge.Reports, s.liveCount =
+		next.judge.CatalogQueue, next.judge.NextQueueID, next.judge.Reports, next.liveCount
 	s.judge.SoonestDeadline, s.retention, s.judge.Tallies, s.judge.Ledger = 0, next.retention, next.judge.Tallies, next.judge.Ledger
 	s.judge.Impact.Counts = next.judge.Impact.Counts
 	s.restore, s.pastSplits, s.machine.Level, s.lastLevel = next.restore, next.pastSplits, next.machine.Level, next.machine.Level
@@ -368,12 +396,17 @@ func (l *snapshotLoader) apply(r *statev1.Record) error {
 	if ok {
 		h := head.ShardHeader
 		l.hasHeader, l.shard.machine.Level = true, h.GetFeatureLevel()
-		l.shard.machine.Index, l.shard.machine.Now, l.shard.machine.NewestLedTerm, l.shard.judge.NextQueueID = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
+		l.shard.machine.Index, l.shard.machine.Now, l.shard.machine.NewestLedTerm, l.shard.judge.NextQueueID =
+			h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
 		l.shard.judge.Reports.SetNumbers(reports.Numbers{
 			Next: h.GetNextReport(), Retention: h.GetReportRetention(), Lost: h.GetLostReports(), LostLife: h.GetLostLifeReports(),
 			TimeoutsApart: h.GetTimeoutsApart(), LostTimeouts: h.GetLostTimeoutReports(), Skipped: h.GetSkippedReports(),
 		})
-		l.shard.retention = requestIDRetention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgottenThrough: h.GetForgottenThrough()}
+		l.shard.retention = requestIDRetention{
+			window:           time.Duration(h.GetRequestWindowNanos()),
+			tombstones:       h.GetTombstones(),
+			forgottenThrough: h.GetForgottenThrough(),
+		}
 		l.shard.retention.droppedWindows = oldids.DroppedWindows{Through: h.GetGoneThrough(), Listed: h.GetGone()}
 		l.shard.restore.set(h.GetRestore(), h.GetRestoredAt())
 		l.shard.restore.setRecovery(h.GetRecovery())
@@ -440,7 +473,17 @@ func (l *snapshotLoader) apply(r *statev1.Record) error {
 		if l.fromBackup && l.lacksDefinition(SpecKeyOf(w.GetSpec())) {
 			return fmt.Errorf("a step of %q awaits a verdict by a specification that the shard does not have", w.GetStep().GetKey().GetId())
 		}
-		l.shard.judge.Awaiting.Set(&judge.AwaitingStep{Ref: StepRefOf(w.GetStep()), Spec: SpecKeyOf(w.GetSpec()), Transition: &t, VersionsDecided: w.GetSettled(), ModelVersion: w.GetModelVersion(), PendingVersion: w.GetPendingVersion(), Cause: w.GetCauseSeq(), MissingCauses: w.GetMissingCauses(), Proof: w.GetRunViolation()})
+		l.shard.judge.Awaiting.Set(&judge.AwaitingStep{
+			Ref:             StepRefOf(w.GetStep()),
+			Spec:            SpecKeyOf(w.GetSpec()),
+			Transition:      &t,
+			VersionsDecided: w.GetSettled(),
+			ModelVersion:    w.GetModelVersion(),
+			PendingVersion:  w.GetPendingVersion(),
+			Cause:           w.GetCauseSeq(),
+			MissingCauses:   w.GetMissingCauses(),
+			Proof:           w.GetRunViolation(),
+		})
 	case *statev1.Record_Held:
 		l.restoreHeld(kind.Held)
 	case *statev1.Record_Tally:
@@ -578,7 +621,14 @@ func (l *snapshotLoader) restoreModel(m *statev1.ModelRecord) error {
 // restoreInstance builds the record of an identifier from its snapshot record, still without steps, request ids and run state. The
 // parameter spare is nil, or a record that is no longer needed: the memory of its history and request window is reused and overwritten.
 func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *judge.InstanceRecord {
-	rec := &judge.InstanceRecord{Key: KeyOf(r.GetKey()), Incarnation: r.GetIncarnation(), Spec: SpecKeyOf(r.GetSpec()), DeletedAt: r.GetDeletedAt(), Lost: r.GetLost(), Positions: restorePositions(r.GetPositions())}
+	rec := &judge.InstanceRecord{
+		Key:         KeyOf(r.GetKey()),
+		Incarnation: r.GetIncarnation(),
+		Spec:        SpecKeyOf(r.GetSpec()),
+		DeletedAt:   r.GetDeletedAt(),
+		Lost:        r.GetLost(),
+		Positions:   restorePositions(r.GetPositions()),
+	}
 	if !r.GetLive() {
 		rec.PrunedIn = r.GetState()
 	}
@@ -598,8 +648,10 @@ func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *ju
 		rec.Live = &judge.Instance{
 			ID: rec.Key.ID, Incarnation: r.GetIncarnation(), Spec: rec.Spec, Meta: metaOfEntries(r.GetMeta()), CreatedAt: r.GetCreatedAt(),
 			Seq: r.GetSeq(), State: r.GetState(), History: steps, OffModel: r.GetOffModel(), Awaiting: r.GetAwaiting(),
-			InitRequest: r.GetInitRequestId(), InitHash: r.GetInitHash(), TimedOut: r.GetTimedOutSeq(), Worst: r.GetConformance(), Rules: r.GetRules(), Adopted: r.GetAdopted(),
-			Rows: rows.Keys{Record: r.GetRows()}, InstanceOrderState: recordstore.RestoreOrderState(r.GetOrder()), Deviations: r.GetInvolved(), Rounds: rounds.Log(r.GetRounds()),
+			InitRequest: r.GetInitRequestId(), InitHash: r.GetInitHash(), TimedOut: r.GetTimedOutSeq(),
+			Worst: r.GetConformance(), Rules: r.GetRules(), Adopted: r.GetAdopted(),
+			Rows: rows.Keys{Record: r.GetRows()}, InstanceOrderState: recordstore.RestoreOrderState(r.GetOrder()),
+			Deviations: r.GetInvolved(), Rounds: rounds.Log(r.GetRounds()),
 		}
 	}
 	rec.SetEarlierVersions(r.GetEarlier())
@@ -652,8 +704,15 @@ func (l *snapshotLoader) restoreHistory(h *statev1.HistoryRecord) error {
 func restoreStep(r *statev1.StepRecord, t *model.Transition) judge.Step {
 	return judge.Step{
 		T: t, Time: r.GetTime(), StepInput: judge.StepInput{EventTime: r.GetEventTime(), Data: rules.Data(r.GetData()), Stamp: provenance.Stamp(r.GetStamp())},
-		Verdict: r.GetVerdict(), Judgement: r.GetJudgement(), Origin: r.GetOrigin(), TimedOut: r.GetTimedOut(), Findings: judge.FindingsOf(r.GetFindings()), Kind: judge.StepKind(r.GetKind()),
-		OrderEvidence: judge.OrderEvidence{Extra: r.GetRare(), Source: r.GetSource(), Database: uint16(r.GetDatabase()), Flags: judge.OrderFlags(r.GetEvidence())}, RankOffset: int16(r.GetShift()),
+		Verdict: r.GetVerdict(), Judgement: r.GetJudgement(), Origin: r.GetOrigin(), TimedOut: r.GetTimedOut(),
+		Findings: judge.FindingsOf(r.GetFindings()), Kind: judge.StepKind(r.GetKind()),
+		OrderEvidence: judge.OrderEvidence{
+			Extra:    r.GetRare(),
+			Source:   r.GetSource(),
+			Database: uint16(r.GetDatabase()),
+			Flags:    judge.OrderFlags(r.GetEvidence()),
+		},
+		RankOffset: int16(r.GetShift()),
 	}
 }
 
@@ -671,7 +730,8 @@ func (l *snapshotLoader) restoreWindow(w *statev1.WindowRecord) error {
 		}
 		l.rec.Window.Push(requests.Request{
 			ID: e.GetRequestId(), Hash: e.GetHash(), At: e.GetAt(), Kind: requests.Kind(e.GetKind()), Incarnation: e.GetIncarnation(), Seq: e.GetSeq(),
-			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index, Broken: e.GetBroken(), Effect: judge.ObservationEffect(e.GetEffect()), AfterForbidden: e.GetAfterForbidden(),
+			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index, Broken: e.GetBroken(),
+			Effect: judge.ObservationEffect(e.GetEffect()), AfterForbidden: e.GetAfterForbidden(),
 		})
 	}
 	return nil

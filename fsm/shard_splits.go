@@ -159,7 +159,8 @@ func (s *Shard) applySplit(c *statev1.Split) Result {
 	case same(s.pastSplits.dividing) || slices.ContainsFunc(s.pastSplits.splits, same):
 		return Result{}
 	case s.pastSplits.dividing != nil || known && slots != machine.WholeSlots(c):
-		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not own the slots %d to %d that the split divides", c.GetParent(), c.GetParentFirst(), c.GetEnd()-1)
+		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED,
+			"shard %d does not own the slots %d to %d that the split divides", c.GetParent(), c.GetParentFirst(), c.GetEnd()-1)
 	}
 	s.pastSplits.dividing = proto.CloneOf(c)
 	s.pastSplits.dividing.Index = s.machine.Index
@@ -284,7 +285,8 @@ func (s *Shard) Sweep() (more bool, err error) {
 			c.SweepFrom = string(encoded)
 			return false
 		}
-		if key, ok := recordstore.IdentifierIn(encoded); ok && !c.Slots.Owns(key) || encoded[0] == recordstore.BucketKind && c.Buckets[binary.BigEndian.Uint32(encoded[1:])] == nil {
+		if key, ok := recordstore.IdentifierIn(encoded); ok && !c.Slots.Owns(key) ||
+			encoded[0] == recordstore.BucketKind && c.Buckets[binary.BigEndian.Uint32(encoded[1:])] == nil {
 			batch.Pairs = append(batch.Pairs, kv.Pair{Key: bytes.Clone(encoded)})
 			swept += len(encoded) + len(value)
 		}

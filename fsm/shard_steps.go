@@ -80,7 +80,9 @@ func (s *Shard) checkSequence(rec *judge.InstanceRecord, c *statev1.Step) (res R
 	if c.GetBehind() != "" {
 		before, found := rec.Window.Find(c.GetBehind())
 		if !found || before.Incarnation != inst.Incarnation || before.Seq != inst.Seq || c.GetBehindHash() != 0 && c.GetBehindHash() != before.Hash {
-			err := Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "another request has stored the step %d of the instance %q, before the step that was sent with this one", inst.Seq, rec.Key.ID)
+			err := Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH,
+				"another request has stored the step %d of the instance %q, before the step that was sent with this one",
+				inst.Seq, rec.Key.ID)
 			err.CurrentSeq = inst.Seq
 			return Result{Err: err}, true
 		}
@@ -103,7 +105,8 @@ func (s *Shard) takeStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, re
 // recognised, causes says which of the step's causes have arrived, and arrived is the time at which the shard first got the step.
 func newStepRequest(c *statev1.Step, body requests.Body, causes causeStatus, arrived int64) judge.StepRequest {
 	return judge.StepRequest{
-		ID: c.GetRequestId(), RequestKind: requests.Step, Hash: body.Hash, StepInput: judge.InputOf(c), Cause: causes.latest, Causes: causes.arrived, MissingCauses: causes.missing,
+		ID: c.GetRequestId(), RequestKind: requests.Step, Hash: body.Hash, StepInput: judge.InputOf(c),
+		Cause: causes.latest, Causes: causes.arrived, MissingCauses: causes.missing,
 		Arrived: arrived, QuietUntil: c.GetQuietUntil(), Sourced: c.GetObservation().GetPosition() != nil,
 		FromLog: judge.FromLog(c),
 	}
@@ -158,7 +161,8 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 				return res
 			}
 			return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
-				"the identifier %q is in use by an instance of %s at seq %d: choose another, or delete that instance first", key.ID, rec.Live.Spec.Name, rec.Live.Seq)
+				"the identifier %q is in use by an instance of %s at seq %d: choose another, or delete that instance first",
+				key.ID, rec.Live.Spec.Name, rec.Live.Seq)
 		}
 	}
 	if s.mayHaveForgottenID(key, rec, c.GetRequestId()) {
@@ -224,13 +228,16 @@ func (s *Shard) versionWithModel(key SpecKey, refused string) (*judge.SpecVersio
 
 // refuseNoInitialState refuses to begin an instance if neither the request nor the specification names an initial state.
 func refuseNoInitialState(version *judge.SpecVersionState) Result {
-	return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification %q has no transitions and so no initial state: name the state to begin in", version.Key.Name)
+	return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
+		"the specification %q has no transitions and so no initial state: name the state to begin in", version.Key.Name)
 }
 
 // recordForNewInstance returns a record with a new instance, which has no step yet. The caller stores it. The parameter old is the present
 // record of the identifier, or nil. The new record takes over its request window and positions and, as far as they may be meant for this
 // specification, its missing steps and the held steps that could not be applied.
-func (s *Shard) recordForNewInstance(key Key, old *judge.InstanceRecord, version *judge.SpecVersionState, meta rules.Data, eventClock bool) *judge.InstanceRecord {
+func (s *Shard) recordForNewInstance(
+	key Key, old *judge.InstanceRecord, version *judge.SpecVersionState, meta rules.Data, eventClock bool,
+) *judge.InstanceRecord {
 	next, live := judge.NewInstance()
 	next.Key, next.Incarnation, next.Spec = key, s.nextIncarnation(), version.Key
 	if old != nil {
@@ -239,7 +246,14 @@ func (s *Shard) recordForNewInstance(key Key, old *judge.InstanceRecord, version
 		next.Incarnation = max(next.Incarnation, old.Incarnation+1)
 		next.Window, next.Lost, next.Positions = old.Window, lostStepsFor(old, version.Key.Name), old.Positions
 	}
-	*live = judge.Instance{ID: key.ID, Incarnation: next.Incarnation, Spec: version.Key, Meta: meta, CreatedAt: s.machine.Now, History: judge.StepHistory{First: 1}}
+	*live = judge.Instance{
+		ID:          key.ID,
+		Incarnation: next.Incarnation,
+		Spec:        version.Key,
+		Meta:        meta,
+		CreatedAt:   s.machine.Now,
+		History:     judge.StepHistory{First: 1},
+	}
 	if old != nil && !eventClock {
 		live.Missing = old.MissingFor(version.Key.Name)
 	}
@@ -283,7 +297,8 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 		return refuseReusedID(c.GetRequestId())
 	}
 	if rec != nil {
-		if res, done := s.respondToRetry(rec, c.GetRequestId(), requests.Mock, requests.Body{Hash: hash, Timed: hash}, model.Transition{To: c.GetState()}); done {
+		if res, done := s.respondToRetry(rec, c.GetRequestId(), requests.Mock,
+			requests.Body{Hash: hash, Timed: hash}, model.Transition{To: c.GetState()}); done {
 			return res
 		}
 	}
@@ -309,7 +324,16 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 	if s.machine.Level >= feature.Bounds {
 		next.Live.Rules = version.RuleSet.Mocked()
 	}
-	done := requests.Request{ID: c.GetRequestId(), Hash: hash, At: s.machine.Now, Kind: requests.Mock, Incarnation: next.Incarnation, Seq: 1, Verdict: typesv1.Verdict_VERDICT_OK, Index: s.machine.Index}
+	done := requests.Request{
+		ID:          c.GetRequestId(),
+		Hash:        hash,
+		At:          s.machine.Now,
+		Kind:        requests.Mock,
+		Incarnation: next.Incarnation,
+		Seq:         1,
+		Verdict:     typesv1.Verdict_VERDICT_OK,
+		Index:       s.machine.Index,
+	}
 	if done.ID != "" {
 		s.rememberRequest(&next.Window, done)
 	}
@@ -387,7 +411,12 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 
 // endInstance turns the record of a deleted instance into a tombstone, and counts and reports the deletion. The caller stores the record.
 func (s *Shard) endInstance(rec *judge.InstanceRecord) {
-	s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.Spec.Proto(), Step: rec.Live.Ref(rec.Key).Proto(), State: rec.Live.State})
+	s.judge.Report(&statev1.ReportRecord{
+		Kind:  typesv1.ReportKind_REPORT_KIND_DELETED,
+		Spec:  rec.Spec.Proto(),
+		Step:  rec.Live.Ref(rec.Key).Proto(),
+		State: rec.Live.State,
+	})
 	s.judge.CountInstanceEnd(rec, impact.Deleted)
 	s.rememberInitRequest(rec, &rec.Window)
 	rec.Live, rec.Lost, rec.DeletedAt = nil, nil, s.machine.Now

@@ -114,7 +114,8 @@ func (s *Shard) versionForNewInstance(key SpecKey, refused string) (*judge.SpecV
 		if err := s.dropped.refusal(key); err != nil {
 			return nil, err
 		}
-		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED, "version %d of the specification %q is not installed on this shard", key.Version, key.Name)
+		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED,
+			"version %d of the specification %q is not installed on this shard", key.Version, key.Name)
 	}
 	return version, nil
 }

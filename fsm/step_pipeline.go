@@ -41,7 +41,16 @@ type stepPipeline struct {
 // pipelineFor returns the pipeline for one request to the live instance of rec. c is the command of the step, or nil if the step's rank
 // need not be looked for, as for a beginning.
 func (s *Shard) pipelineFor(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step) stepPipeline {
-	return stepPipeline{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo, rec: rec, in: rec.Live, version: version, cmd: c, omits: omissionsAt(s.machine.Level)}
+	return stepPipeline{
+		shard:   s,
+		judge:   &s.judge,
+		entry:   &s.machine.EntryInfo,
+		rec:     rec,
+		in:      rec.Live,
+		version: version,
+		cmd:     c,
+		omits:   omissionsAt(s.machine.Level),
+	}
 }
 
 // take judges a plain step or an observation for a live instance, stores the result, and returns the response. Shard.takeStep and
@@ -225,7 +234,8 @@ func (p *stepPipeline) judgePlanned(steps []judge.StepFromObservation, req judge
 	evidence := req.OrderEvidence
 	for _, st := range steps[:len(steps)-1] {
 		p.shard.storeStep(p.rec, p.version, st.T, judge.StepRequest{
-			RequestKind: req.RequestKind, StepKind: st.Kind, Admitted: true, StepInput: req.WithoutData(), Arrived: req.Arrived, Adoption: st.Adoption, Sourced: req.Sourced, FromLog: req.FromLog,
+			RequestKind: req.RequestKind, StepKind: st.Kind, Admitted: true, StepInput: req.WithoutData(),
+			Arrived: req.Arrived, Adoption: st.Adoption, Sourced: req.Sourced, FromLog: req.FromLog,
 			Backfill: req.Backfill, OrderEvidence: evidence.ForPlannedStep(st, false), HasImpliedStep: req.HasImpliedStep,
 		})
 		req.Backfill, req.HasImpliedStep = nil, st.Kind == judge.StepImplied

@@ -89,7 +89,8 @@ type sameEventStep struct {
 func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepRequest) insertionPoint {
 	in, version := p.in, p.version
 	before := in.LastWithEvidence()
-	at.evidence.SetFlag(judge.MixedReporters, before != nil && (before.HasFlag(judge.MixedReporters) || before.HasFlag(judge.FromSource) != req.HasFlag(judge.FromSource)))
+	at.evidence.SetFlag(judge.MixedReporters,
+		before != nil && (before.HasFlag(judge.MixedReporters) || before.HasFlag(judge.FromSource) != req.HasFlag(judge.FromSource)))
 	if !at.evidence.HasFlag(judge.MixedReporters) {
 		return at
 	}

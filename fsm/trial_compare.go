@@ -122,7 +122,9 @@ func (c *dryRunComparison) SameRule(name string) bool {
 // lenient is set if the dry run may miss a forbidden transition. If it then allows a step that was forbidden, the step counts as undecided.
 func (c *dryRunComparison) compareConformance(lenient bool) {
 	was, now := &c.was, &c.now
-	c.found = now.findingDifferences(rules.Unchecked, wouldNotCheck, func(rule string) bool { return c.SameRule(rule) || was.hasFinding(rules.Unchecked, rule) })
+	c.found = now.findingDifferences(rules.Unchecked, wouldNotCheck, func(rule string) bool {
+		return c.SameRule(rule) || was.hasFinding(rules.Unchecked, rule)
+	})
 	forbidden, broken := now.forbiddenDifferences(wouldForbid, c.SameRule), was.Findings.Rules(rules.Broken)
 	// The rows of a backfill are not stored, so a changed rule cannot be tried on them.
 	c.undecided = slices.ContainsFunc(was.Findings.List(), func(f *typesv1.Finding) bool { return f.ExistingRows && !c.SameRule(f.Rule) })
@@ -160,7 +162,9 @@ func (c *dryRunComparison) compareDeadlines(end *statev1.RuleState) {
 		c.undecided = c.undecided || open(r.Name) && !c.SameRule(r.Name)
 	}
 	a, b := was.version, now.version
-	sameTransitionTimeout := a.TimeSettings.Timeout == b.TimeSettings.Timeout && a.TimeSettings.InTerminal == b.TimeSettings.InTerminal && a.Table().Final(was.State) == b.Table().Final(now.State)
+	sameTransitionTimeout := a.TimeSettings.Timeout == b.TimeSettings.Timeout &&
+		a.TimeSettings.InTerminal == b.TimeSettings.InTerminal &&
+		a.Table().Final(was.State) == b.Table().Final(now.State)
 	switch {
 	case was.State == now.State && c.SameTimeout(now.State, sameTransitionTimeout) && !a.Retired:
 	case open(""):

@@ -44,10 +44,12 @@ func (c *Catalog) applyPutToken(p *statev1.PutToken, principal string) machine.R
 	case callers.Same:
 		return c.success(0, false)
 	case callers.Other:
-		return machine.Refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "there is another token with the id %s: create the token again, to get another id", t.GetId())
+		return machine.Refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED,
+			"there is another token with the id %s: create the token again, to get another id", t.GetId())
 	}
 	if c.holders.Full(t.GetId(), c.machine.Now) {
-		return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d tokens, which is the limit: revoke tokens that nobody uses", callers.MaxTokens)
+		return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,
+			"the cluster has %d tokens, which is the limit: revoke tokens that nobody uses", callers.MaxTokens)
 	}
 	t.CreatedAt, t.CreatedBy = c.machine.Now, principal
 	c.holders.Set(t)

@@ -145,7 +145,8 @@ func (catalogCommandHandler) Supports(cmd *statev1.Command) bool {
 		*statev1.Command_BeginRestore, *statev1.Command_EndRestore, *statev1.Command_RestoreRecords, *statev1.Command_RecordBackup,
 		*statev1.Command_SetShards, *statev1.Command_BeginSplit, *statev1.Command_FinishSplit, *statev1.Command_MarkDeviations, *statev1.Command_SetWatermarks,
 		*statev1.Command_SetMemo, *statev1.Command_Recover,
-		*statev1.Command_SetNodeState, *statev1.Command_ForgetNode, *statev1.Command_PlaceReplica, *statev1.Command_UnplaceReplica, *statev1.Command_SetPlacement:
+		*statev1.Command_SetNodeState, *statev1.Command_ForgetNode,
+		*statev1.Command_PlaceReplica, *statev1.Command_UnplaceReplica, *statev1.Command_SetPlacement:
 		return true
 	}
 	return false
@@ -334,7 +335,9 @@ func (c *Catalog) applyRaiseFeatureLevel(r *statev1.RaiseFeatureLevel) machine.R
 	}
 	for _, n := range c.nodes.Items() {
 		if n.GetFeatureLevel() < r.GetLevel() {
-			return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but not %d: upgrade the node first", n.GetName(), n.GetFeatureLevel(), r.GetLevel())
+			return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL,
+				"the release of the node %s knows feature level %d, but not %d: upgrade the node first",
+				n.GetName(), n.GetFeatureLevel(), r.GetLevel())
 		}
 	}
 	if c.featureLevel = r.GetLevel(); c.featureLevel >= feature.Triage {

@@ -37,7 +37,9 @@ func (c *Catalog) Erased() machine.ErasureMark { return c.machine.Erased() }
 func (c *Catalog) applyErase(e *statev1.Erasure) machine.Result {
 	last := c.machine.LastErasure.Number
 	if n := len(c.erasures); n >= maxPendingErasures {
-		return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d erasures wait for the shards %v, which is the limit: see `spex cluster status`, and try again when these shards have leaders", n, c.erasures[0].GetWaitingShards())
+		return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,
+			"%d erasures wait for the shards %v, which is the limit: see `spex cluster status`, and try again when these shards have leaders",
+			n, c.erasures[0].GetWaitingShards())
 	} else if n > 0 {
 		last = c.erasures[n-1].GetErasure().GetNumber()
 	}

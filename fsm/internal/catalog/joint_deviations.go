@@ -72,7 +72,12 @@ func (c *Catalog) JointTask(key machine.SpecKey, limit int) (JointTask, bool) {
 		return JointTask{}, false
 	}
 	progress := m.currentJoint()
-	task := JointTask{Definition: v.definition, ModelVersion: progress.modelVersion, PendingVersion: progress.pendingVersion, Next: m.unjudged(progress.judgedThrough, limit)}
+	task := JointTask{
+		Definition:     v.definition,
+		ModelVersion:   progress.modelVersion,
+		PendingVersion: progress.pendingVersion,
+		Next:           m.unjudged(progress.judgedThrough, limit),
+	}
 	if len(task.Next) > 0 {
 		task.Pending = progress.pending.Through(progress.pendingVersion)
 	}
@@ -200,14 +205,17 @@ func explainJointViolation(checker *model.Checker, t model.Transition, with []mo
 func (c *Catalog) applyJointJudgement(j *statev1.JudgeDeviation) machine.Result {
 	m, ok := c.models.Get(&specVersionModel{key: machine.SpecKeyOf(j.GetSpec())})
 	if !ok {
-		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", j.GetSpec().GetVersion(), j.GetSpec().GetName())
+		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND,
+			"there is no version %d of the specification %q", j.GetSpec().GetVersion(), j.GetSpec().GetName())
 	}
 	verdict := j.GetJudgement().GetVerdict()
 	if verdict != typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && verdict != typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s is not a verdict about a deviation", verdict)
 	}
 	progress, t := m.currentJoint(), machine.TransitionOf(j.GetTransition())
-	if j.GetJudgement().GetModelVersion() != progress.modelVersion || j.GetJudgement().GetPendingVersion() != progress.pendingVersion || !slices.Equal(m.unjudged(progress.judgedThrough, 1), []model.Transition{t}) {
+	if j.GetJudgement().GetModelVersion() != progress.modelVersion ||
+		j.GetJudgement().GetPendingVersion() != progress.pendingVersion ||
+		!slices.Equal(m.unjudged(progress.judgedThrough, 1), []model.Transition{t}) {
 		return c.success(progress.pendingVersion, false)
 	}
 	old, _ := m.deviations.Get(&machine.DeviationStats{T: t})
@@ -216,7 +224,8 @@ func (c *Catalog) applyJointJudgement(j *statev1.JudgeDeviation) machine.Result 
 	m.deviations.Set(&d)
 	c.reportJoint(m, old, &d)
 	progress.judgedThrough = d.Order
-	if verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && progress.pending.Len() < machine.MaxPending && progress.pending.Add(t, progress.pendingVersion+1) {
+	if verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && progress.pending.Len() < machine.MaxPending &&
+		progress.pending.Add(t, progress.pendingVersion+1) {
 		progress.pendingVersion++
 	}
 	m.joint = progress

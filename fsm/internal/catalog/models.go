@@ -235,7 +235,8 @@ func (c *Catalog) applyImportModel(cmd *statev1.ImportModel, principal string) m
 		others = m.transitionsNotIn(content.GetTransitions())
 	}
 	if m.content.Len()+added-len(others) > spec.MaxModelTransitions {
-		return machine.Refuse(typesv1.Reason_REASON_MODEL_LIMIT, "with %d more transitions the model would be above the limit of %d", added, spec.MaxModelTransitions)
+		return machine.Refuse(typesv1.Reason_REASON_MODEL_LIMIT,
+			"with %d more transitions the model would be above the limit of %d", added, spec.MaxModelTransitions)
 	}
 	changed := added+len(others) > 0
 	if changed {
@@ -276,7 +277,8 @@ func (c *Catalog) applyImportModel(cmd *statev1.ImportModel, principal string) m
 func (c *Catalog) latestModel(namespace, name string) (*specVersionModel, *refusal.Error) {
 	v := c.latestVersion(namespace, name)
 	if v == nil || v.deleted {
-		return nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q: apply it first", name, namespace)
+		return nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND,
+			"there is no specification %q in the namespace %q: apply it first", name, namespace)
 	}
 	m, _ := c.models.Get(&specVersionModel{key: v.key})
 	return m, nil
@@ -296,7 +298,8 @@ func (m *specVersionModel) transitionsNotIn(list []*typesv1.Transition) []model.
 func (c *Catalog) applyChangeMode(cmd *statev1.ChangeModelMode, principal string) machine.Result {
 	m, ok := c.models.Get(&specVersionModel{key: machine.SpecKeyOf(cmd.GetSpec())})
 	if !ok {
-		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", cmd.GetSpec().GetVersion(), cmd.GetSpec().GetName())
+		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND,
+			"there is no version %d of the specification %q", cmd.GetSpec().GetVersion(), cmd.GetSpec().GetName())
 	}
 	if r := cmd.GetIfModeRevision(); r != 0 && r != m.modeRevision || cmd.GetMode() == m.mode {
 		return c.success(m.modeRevision, false)
@@ -314,7 +317,8 @@ func (c *Catalog) applyChangeMode(cmd *statev1.ChangeModelMode, principal string
 		case typesv1.ModelMode_MODEL_MODE_SEALED:
 			return c.success(m.modeRevision, false)
 		case typesv1.ModelMode_MODEL_MODE_ABSENT:
-			return machine.Refuse(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "the specification %q has no model to seal: import one or let it learn first", m.key.Name)
+			return machine.Refuse(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND,
+				"the specification %q has no model to seal: import one or let it learn first", m.key.Name)
 		}
 		if cmd.GetTimeoutNanos() < 0 {
 			return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a seal needs a timeout of 0 or more, not %s", time.Duration(cmd.GetTimeoutNanos()))
@@ -431,7 +435,9 @@ func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) machi
 	case m.modeRevision != f.GetIfModeRevision():
 		return c.success(m.modeRevision, false)
 	case m.mode != typesv1.ModelMode_MODEL_MODE_SEALING || !m.awaitsFinishSeal || len(m.acknowledged) < int(c.shards):
-		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "the seal of the model of %q cannot end yet: %d of %d shards have handed over what they learned", key.Name, len(m.acknowledged), c.shards)
+		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE,
+			"the seal of the model of %q cannot end yet: %d of %d shards have handed over what they learned",
+			key.Name, len(m.acknowledged), c.shards)
 	}
 	removed := m.content.Len()
 	if out := content.GetLeftOut(); len(out) > 0 {
@@ -461,7 +467,14 @@ func (c *Catalog) acceptForbidden(m *specVersionModel, content *statev1.ModelImp
 		if _, known := m.content.Get(t); !known || m.review(t) == nil && m.reviews.Len() >= MaxReviews {
 			continue
 		}
-		m.reviews.Set(&transitionReview{transition: t, accepted: true, owner: content.GetOwner(), reason: content.GetReason(), principal: principal, reviewedAt: c.machine.Now})
+		m.reviews.Set(&transitionReview{
+			transition: t,
+			accepted:   true,
+			owner:      content.GetOwner(),
+			reason:     content.GetReason(),
+			principal:  principal,
+			reviewedAt: c.machine.Now,
+		})
 	}
 	if len(content.GetForbidden()) > 0 {
 		m.recount()

@@ -174,7 +174,9 @@ func (c *Catalog) applyRegisterNode(r *statev1.RegisterNode) machine.Result {
 		return refuseGoneNode(n.GetId())
 	}
 	if max(n.GetFeatureLevel(), 1) < c.featureLevel {
-		return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but the cluster is at level %d: upgrade the node", n.GetName(), n.GetFeatureLevel(), c.featureLevel)
+		return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL,
+			"the release of the node %s knows feature level %d, but the cluster is at level %d: upgrade the node",
+			n.GetName(), n.GetFeatureLevel(), c.featureLevel)
 	}
 	if old, ok := c.nodes.Get(n); ok && proto.Equal(old, n) {
 		return c.success(0, false)
@@ -226,7 +228,8 @@ func (c *Catalog) applyForgetNode(f *statev1.ForgetNode) machine.Result {
 }
 
 func refuseGoneNode(id string) machine.Result {
-	return machine.Refuse(typesv1.Reason_REASON_NODE_REMOVED, "the node %s was removed from the cluster: start its server with an empty data directory, and it joins as a new node", id)
+	return machine.Refuse(typesv1.Reason_REASON_NODE_REMOVED,
+		"the node %s was removed from the cluster: start its server with an empty data directory, and it joins as a new node", id)
 }
 
 func refuseUnknownNode(id string) machine.Result {
@@ -293,7 +296,8 @@ func (c *Catalog) applyUnplaceReplica(u *statev1.UnplaceReplica) machine.Result 
 		case i < 0:
 			return replicas, nil
 		case len(replicas) == 1:
-			return nil, refusal.Errorf(typesv1.Reason_REASON_PLACEMENT_CHANGED, "the node %s must keep its replica of shard %d: the shard has no other replica", u.GetNode(), u.GetShard())
+			return nil, refusal.Errorf(typesv1.Reason_REASON_PLACEMENT_CHANGED,
+				"the node %s must keep its replica of shard %d: the shard has no other replica", u.GetNode(), u.GetShard())
 		}
 		return slices.Delete(slices.Clone(replicas), i, i+1), nil
 	})

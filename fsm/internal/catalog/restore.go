@@ -98,10 +98,12 @@ func (c *Catalog) applyBeginRestore(next *statev1.Restore) machine.Result {
 	case c.loadingBackup() && bytes.Equal(next.GetBackup(), c.restore.GetBackup()):
 		return c.success(c.restore.GetRevision(), false)
 	case c.splitting != nil || c.wantedShards > c.shards:
-		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the cluster is splitting its shards: try again when `spex cluster shards --wait` has finished")
+		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE,
+			"the cluster is splitting its shards: try again when `spex cluster shards --wait` has finished")
 	case !c.loadingBackup() && v != nil:
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
-			"the cluster is not fresh: it has the specification %q in the namespace %q. Restore into a new cluster, whose servers begin with empty data directories and --await-restore", v.key.Name, v.key.Namespace)
+			"the cluster is not fresh: it has the specification %q in the namespace %q. Restore into a new cluster, whose servers begin with empty data directories and --await-restore",
+			v.key.Name, v.key.Namespace)
 	}
 	if err := settings.Of(next.GetSettings()).Check(); err != nil {
 		return machine.Result{Err: err}

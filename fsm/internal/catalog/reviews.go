@@ -74,11 +74,15 @@ func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) mac
 	case len(changed) == 0:
 		return c.success(m.version, false)
 	case a.GetExpiresAt() != 0 && a.GetExpiresAt() <= c.machine.Now:
-		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the acceptance would end at %s, which has passed", time.Unix(0, a.GetExpiresAt()).UTC().Format(time.RFC3339))
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
+			"the acceptance would end at %s, which has passed", time.Unix(0, a.GetExpiresAt()).UTC().Format(time.RFC3339))
 	case a.GetIfVersion() != 0 && a.GetIfVersion() != m.version:
-		return machine.Refuse(typesv1.Reason_REASON_MODEL_CHANGED, "the model of %q is at version %d, but the acceptance was checked with version %d: send the request again", m.key.Name, m.version, a.GetIfVersion())
+		return machine.Refuse(typesv1.Reason_REASON_MODEL_CHANGED,
+			"the model of %q is at version %d, but the acceptance was checked with version %d: send the request again",
+			m.key.Name, m.version, a.GetIfVersion())
 	case m.content.Len()+len(novel) > spec.MaxModelTransitions:
-		return machine.Refuse(typesv1.Reason_REASON_MODEL_LIMIT, "with %d more transitions the model would be above the limit of %d", len(novel), spec.MaxModelTransitions)
+		return machine.Refuse(typesv1.Reason_REASON_MODEL_LIMIT,
+			"with %d more transitions the model would be above the limit of %d", len(novel), spec.MaxModelTransitions)
 	}
 	if len(novel) > 0 {
 		m.version++
@@ -88,7 +92,15 @@ func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) mac
 		m.addTransition(t, m.version)
 	}
 	for _, t := range changed {
-		m.reviews.Set(&transitionReview{transition: t, accepted: true, owner: a.GetOwner(), reason: a.GetReason(), principal: principal, reviewedAt: c.machine.Now, expiresAt: a.GetExpiresAt()})
+		m.reviews.Set(&transitionReview{
+			transition: t,
+			accepted:   true,
+			owner:      a.GetOwner(),
+			reason:     a.GetReason(),
+			principal:  principal,
+			reviewedAt: c.machine.Now,
+			expiresAt:  a.GetExpiresAt(),
+		})
 	}
 	m.recount()
 	c.addModelEvent(m, &statev1.ModelEvent{
@@ -135,7 +147,8 @@ func (c *Catalog) checkReview(key *statev1.SpecKey, list []*typesv1.Transition, 
 	m, ok := c.models.Get(&specVersionModel{key: machine.SpecKeyOf(key)})
 	switch {
 	case !ok:
-		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", key.GetVersion(), key.GetName())
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND,
+			"there is no version %d of the specification %q", key.GetVersion(), key.GetName())
 	case len(list) == 0:
 		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "no transition is given")
 	case owner == "" || reason == "":
@@ -143,7 +156,8 @@ func (c *Catalog) checkReview(key *statev1.SpecKey, list []*typesv1.Transition, 
 	case len(list) > MaxReviewed:
 		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d transitions are above the limit of %d for one review", len(list), MaxReviewed)
 	case len(owner) > MaxOwnerBytes || len(reason) > MaxReasonBytes:
-		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the owner may have at most %d bytes, and the reason at most %d", MaxOwnerBytes, MaxReasonBytes)
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED,
+			"the owner may have at most %d bytes, and the reason at most %d", MaxOwnerBytes, MaxReasonBytes)
 	}
 	transitions := make([]model.Transition, len(list))
 	for i, t := range list {
@@ -157,7 +171,9 @@ func (c *Catalog) checkReview(key *statev1.SpecKey, list []*typesv1.Transition, 
 		}
 	}
 	if m.reviews.Len()+fresh > MaxReviews {
-		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d more reviews would exceed the limit of %d for version %d of %q: import transitions that should stay in the model, instead of accepting them", fresh, MaxReviews, key.GetVersion(), key.GetName())
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED,
+			"%d more reviews would exceed the limit of %d for version %d of %q: import transitions that should stay in the model, instead of accepting them",
+			fresh, MaxReviews, key.GetVersion(), key.GetName())
 	}
 	return m, transitions, nil
 }
@@ -167,7 +183,8 @@ func (c *Catalog) checkReview(key *statev1.SpecKey, list []*typesv1.Transition, 
 func (c *Catalog) applyWithdrawAcceptances(w *statev1.WithdrawAcceptances, principal string) machine.Result {
 	m, ok := c.models.Get(&specVersionModel{key: machine.SpecKeyOf(w.GetSpec())})
 	if !ok {
-		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", w.GetSpec().GetVersion(), w.GetSpec().GetName())
+		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND,
+			"there is no version %d of the specification %q", w.GetSpec().GetVersion(), w.GetSpec().GetName())
 	}
 	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALING || m.nextExpiry == 0 || m.nextExpiry >= c.machine.Now {
 		return c.success(m.version, false)
@@ -245,7 +262,15 @@ type ReviewView struct {
 }
 
 func (r *transitionReview) view(key machine.SpecKey) ReviewView {
-	v := ReviewView{Spec: key, Transition: r.transition, Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, At: time.Unix(0, r.reviewedAt)}
+	v := ReviewView{
+		Spec:       key,
+		Transition: r.transition,
+		Accepted:   r.accepted,
+		Owner:      r.owner,
+		Reason:     r.reason,
+		Principal:  r.principal,
+		At:         time.Unix(0, r.reviewedAt),
+	}
 	if r.expiresAt != 0 {
 		v.ExpiresAt = time.Unix(0, r.expiresAt)
 	}
@@ -301,6 +326,7 @@ func (c *Catalog) Acceptances(key machine.SpecKey, after *typesv1.Transition, li
 // record returns the review as the protobuf message that snapshots of the catalog store, and that lists of acceptances return.
 func (r *transitionReview) record() *statev1.ReviewRecord {
 	return &statev1.ReviewRecord{
-		Transition: machine.TransitionProto(r.transition), Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, Time: r.reviewedAt, ExpiresAt: r.expiresAt,
+		Transition: machine.TransitionProto(r.transition), Accepted: r.accepted, Owner: r.owner, Reason: r.reason,
+		Principal: r.principal, Time: r.reviewedAt, ExpiresAt: r.expiresAt,
 	}
 }

@@ -194,12 +194,14 @@ func (c *Catalog) Restore(r io.Reader) error {
 	}
 	c.machine.Mu.Lock()
 	defer c.machine.Mu.Unlock()
-	c.machine.Index, c.machine.Now, c.machine.NewestLedTerm, c.machine.Stage = next.catalog.machine.Index, next.catalog.machine.Now, next.catalog.machine.NewestLedTerm, next.catalog.machine.Stage
+	c.machine.Index, c.machine.Now, c.machine.NewestLedTerm, c.machine.Stage =
+		next.catalog.machine.Index, next.catalog.machine.Now, next.catalog.machine.NewestLedTerm, next.catalog.machine.Stage
 	c.clusterID, c.clusterName = next.catalog.clusterID, next.catalog.clusterName
 	c.shards, c.replicas, c.featureLevel = next.catalog.shards, next.catalog.replicas, next.catalog.featureLevel
 	c.settings, c.reports = next.catalog.settings, next.catalog.reports
 	c.slots, c.shardOf, c.nodes, c.placements = next.catalog.slots, next.catalog.shardOf, next.catalog.nodes, next.catalog.placements
-	c.specs, c.models, c.decisions, c.watermarks, c.memos = next.catalog.specs, next.catalog.models, next.catalog.decisions, next.catalog.watermarks, next.catalog.memos
+	c.specs, c.models, c.decisions, c.watermarks, c.memos =
+		next.catalog.specs, next.catalog.models, next.catalog.decisions, next.catalog.watermarks, next.catalog.memos
 	c.holders, c.changes, c.holdersChanged = next.catalog.holders, next.catalog.changes, next.catalog.machine.Index
 	c.placementState, c.backupState, c.notes = next.catalog.placementState, next.catalog.backupState, next.catalog.notes
 	c.machine.LastErasure, c.erasures, c.shardSplitState = next.catalog.machine.LastErasure, next.catalog.erasures, next.catalog.shardSplitState
@@ -259,7 +261,12 @@ func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 		l.catalog.clusterID, l.catalog.clusterName = h.GetClusterId(), h.GetClusterName()
 		l.catalog.shards, l.catalog.replicas, l.catalog.featureLevel = h.GetShards(), h.GetReplicas(), h.GetFeatureLevel()
 		l.catalog.settings = settings.Of(h.GetSettings())
-		l.catalog.reports.SetNumbers(reports.Numbers{Next: max(h.GetNextReport(), 1), Retention: l.catalog.settings.ReportRetention, Lost: h.GetLostReports(), Skipped: h.GetSkippedReports()})
+		l.catalog.reports.SetNumbers(reports.Numbers{
+			Next:      max(h.GetNextReport(), 1),
+			Retention: l.catalog.settings.ReportRetention,
+			Lost:      h.GetLostReports(),
+			Skipped:   h.GetSkippedReports(),
+		})
 		l.catalog.machine.LastErasure = machine.ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		l.catalog.placementPaused, l.catalog.deadAfter = h.GetPlacementPaused(), time.Duration(h.GetDeadAfterNanos())
 		l.catalog.shardSplitState = shardSplitState{h.GetWantedShards(), h.GetSplits(), h.GetSplitting()}
@@ -287,7 +294,13 @@ func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 		if err := machine.CheckReadable(v.GetSpecification()); err != nil {
 			return err
 		}
-		l.catalog.specs.Set(&specVersion{key: machine.SpecKeyOf(v.GetSpec()), definition: v.GetSpecification(), appliedAt: v.GetAppliedAt(), deleted: v.GetDeleted(), introducedIndex: v.GetIntroduced()})
+		l.catalog.specs.Set(&specVersion{
+			key:             machine.SpecKeyOf(v.GetSpec()),
+			definition:      v.GetSpecification(),
+			appliedAt:       v.GetAppliedAt(),
+			deleted:         v.GetDeleted(),
+			introducedIndex: v.GetIntroduced(),
+		})
 	case *statev1.Record_CatalogModel:
 		m := kind.CatalogModel
 		l.model = newVersionModel(machine.SpecKeyOf(m.GetSpec()))
@@ -295,7 +308,12 @@ func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 		l.model.sealDeadline, l.model.acknowledged, l.model.lastRemovalVersion = m.GetSealDeadline(), m.GetAcknowledged(), m.GetShrunkVersion()
 		l.model.lastOrder = m.GetNextOrder()
 		l.model.retiring, l.model.droppedByShards, l.model.awaitsFinishSeal = m.GetRetiring(), m.GetDroppedBy(), m.GetHeld()
-		l.model.joint = jointJudgementProgress{modelVersion: m.GetJointModelVersion(), judgedThrough: m.GetJointThrough(), pending: versioned.NewSet(), pendingVersion: m.GetJointPendingVersion()}
+		l.model.joint = jointJudgementProgress{
+			modelVersion:   m.GetJointModelVersion(),
+			judgedThrough:  m.GetJointThrough(),
+			pending:        versioned.NewSet(),
+			pendingVersion: m.GetJointPendingVersion(),
+		}
 		l.catalog.models.Set(l.model)
 	case *statev1.Record_Model:
 		set, ok := l.transitionSet(kind.Model.GetSet())

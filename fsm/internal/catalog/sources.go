@@ -180,7 +180,8 @@ func (c *Catalog) applyMemo(m *statev1.SourceMemo) machine.Result {
 	}
 	if !has {
 		if !slices.ContainsFunc(m.GetSpecs(), func(name string) bool { return len(c.versions(m.GetNamespace(), name)) > 0 }) {
-			return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "the namespace %q has none of the specifications %q: apply them first", m.GetNamespace(), m.GetSpecs())
+			return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND,
+				"the namespace %q has none of the specifications %q: apply them first", m.GetNamespace(), m.GetSpecs())
 		}
 		if c.machine.Level >= feature.MemosApart {
 			if err := c.memos.evictFor(m, c.watermarks); err != nil {
@@ -190,7 +191,8 @@ func (c *Catalog) applyMemo(m *statev1.SourceMemo) machine.Result {
 			spare := oldestEvictableMemo(all, m, c.watermarks.list(m.GetNamespace(), ""))
 			if spare == nil {
 				return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,
-					"the sources of the namespace %q have %d memos, which is the limit: end those that are gone with 'spex ingest release'", m.GetNamespace(), MaxMemos)
+					"the sources of the namespace %q have %d memos, which is the limit: end those that are gone with 'spex ingest release'",
+					m.GetNamespace(), MaxMemos)
 			}
 			c.memos.Delete(spare)
 		}

@@ -344,7 +344,8 @@ func (c *Catalog) VersionForNew(namespace, name string, version uint64) (v uint6
 // NoSpec returns the "not found" error for a version of a specification or, if version is 0, for the specification as a whole.
 func NoSpec(namespace, name string, version uint64) *refusal.Error {
 	if version != 0 {
-		return refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q in the namespace %q", version, name, namespace)
+		return refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND,
+			"there is no version %d of the specification %q in the namespace %q", version, name, namespace)
 	}
 	return refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q: apply it first", name, namespace)
 }

@@ -61,7 +61,8 @@ func (c *Catalog) checkShards(wanted uint32) *refusal.Error {
 		return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d shards are too many: the limit is %d", wanted, ring.MaxShards)
 	case wanted < has:
 		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
-			"the cluster has %d shards, and shards cannot be merged: to have %d, take a backup with `spex backup`, and `spex restore` it into a new cluster with fewer shards", has, wanted)
+			"the cluster has %d shards, and shards cannot be merged: to have %d, take a backup with `spex backup`, and `spex restore` it into a new cluster with fewer shards",
+			has, wanted)
 	}
 	return nil
 }
@@ -72,7 +73,8 @@ func (c *Catalog) applyBeginSplit(s *statev1.Split) machine.Result {
 	case proto.Equal(s, c.splitting):
 		return c.success(0, false)
 	case c.splitting != nil || s.GetChild() > c.wantedShards || !c.isValidSplit(s):
-		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d cannot split into shard %d: the shards have changed since this was planned", s.GetParent(), s.GetChild())
+		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED,
+			"shard %d cannot split into shard %d: the shards have changed since this was planned", s.GetParent(), s.GetChild())
 	}
 	c.splitting = proto.CloneOf(s)
 	return c.success(0, true)
@@ -85,7 +87,8 @@ func (c *Catalog) applyFinishSplit(s *statev1.Split) machine.Result {
 	case s.GetChild() <= c.shards:
 		return c.success(0, false)
 	case !c.isValidSplit(s) || len(s.GetVoters()) == 0:
-		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not follow from a split of shard %d as the catalog has it", s.GetChild(), s.GetParent())
+		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED,
+			"shard %d does not follow from a split of shard %d as the catalog has it", s.GetChild(), s.GetParent())
 	}
 	s = proto.CloneOf(s)
 	i := c.slotRangeIndex(s.GetParent())
@@ -104,7 +107,8 @@ func (c *Catalog) applyFinishSplit(s *statev1.Split) machine.Result {
 // parent has exactly the slots that the split divides, both halves get slots, and the child gets the next shard id.
 func (c *Catalog) isValidSplit(s *statev1.Split) bool {
 	i := c.slotRangeIndex(s.GetParent())
-	return i >= 0 && slotsOfRange(c.slots[i]) == machine.WholeSlots(s) && machine.LeavesTwoShards(s) && s.GetChild() == c.shards+1 && c.placements[s.GetParent()-1].GetFormed()
+	return i >= 0 && slotsOfRange(c.slots[i]) == machine.WholeSlots(s) && machine.LeavesTwoShards(s) &&
+		s.GetChild() == c.shards+1 && c.placements[s.GetParent()-1].GetFormed()
 }
 
 // inheritAcknowledgements makes what the parent of a split has confirmed to the catalog count for the child too: the modes of models that

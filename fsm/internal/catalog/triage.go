@@ -44,11 +44,13 @@ func (c *Catalog) applyMarkDeviations(cmd *statev1.MarkDeviations, principal str
 		case d.GetId() == "":
 			return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a decision names no deviation")
 		case len(d.GetOwner()) > MaxOwnerBytes || len(d.GetNote()) > MaxReasonBytes:
-			return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the owner may have at most %d bytes, and the note at most %d", MaxOwnerBytes, MaxReasonBytes)
+			return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,
+				"the owner may have at most %d bytes, and the note at most %d", MaxOwnerBytes, MaxReasonBytes)
 		}
 	}
 	if !c.decisions.evictOldest(cmd.GetDecisions(), c.machine.Now) {
-		return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d known deviations, which is the limit: mark some as fixed or open", MaxDecisions)
+		return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,
+			"the cluster has %d known deviations, which is the limit: mark some as fixed or open", MaxDecisions)
 	}
 	for _, d := range cmd.GetDecisions() {
 		if cmd.GetAssign() {

@@ -40,7 +40,8 @@ type senderBacklogPeriod struct{ first, last int64 }
 func (b *senderBacklogTracker) Observe(in *Instance, seq uint64, now int64) {
 	at, timeoutDue := in.History.At(seq).EventTime, in.Rules.GetIdleDue()
 	passed := func(d *statev1.RuleDeadline) bool { return d.Seq == seq && !d.Overdue && d.Due < now }
-	if at == 0 || in.Rules == nil || in.Rules.EventClock || at >= now-rules.Skew && (timeoutDue == 0 || timeoutDue >= now) && !slices.ContainsFunc(in.Rules.Deadlines, passed) {
+	if at == 0 || in.Rules == nil || in.Rules.EventClock ||
+		at >= now-rules.Skew && (timeoutDue == 0 || timeoutDue >= now) && !slices.ContainsFunc(in.Rules.Deadlines, passed) {
 		return
 	}
 	if b.periods == nil || len(b.periods) > settings.MaxSpecificationVersions {

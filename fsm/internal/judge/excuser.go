@@ -378,7 +378,15 @@ func (x FaultExcuser) excuse(f *typesv1.Finding, d *possible.Deviation) {
 // from checking them. It counts and reports nothing.
 func (x FaultExcuser) keepUnchecked(f *typesv1.Finding) {
 	in := x.In
-	in.KeepFinding(&typesv1.Finding{Kind: rules.Unchecked, Reason: rules.MissingStep, Text: in.Missing.Reason(), Seq: f.Seq, Action: f.Action, Rule: f.Rule, Key: f.Key})
+	in.KeepFinding(&typesv1.Finding{
+		Kind:   rules.Unchecked,
+		Reason: rules.MissingStep,
+		Text:   in.Missing.Reason(),
+		Seq:    f.Seq,
+		Action: f.Action,
+		Rule:   f.Rule,
+		Key:    f.Key,
+	})
 }
 
 // addSuspectedRule gives the instance a possible deviation for the rule of the unchecked finding f, if that rule is among suspicions. These

@@ -171,7 +171,8 @@ func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
 	}
 	for seq := h.First; h.Has(seq); seq++ {
 		st := h.At(seq)
-		if st.MissedTransitionTimeout() && exact.mayHaveLeftState(seq, st.T.To, x.Version.TimeoutDueAfter(st)) && x.excusesTimeout(seq, x.Version.TimeoutDueAfter(st)) {
+		if st.MissedTransitionTimeout() && exact.mayHaveLeftState(seq, st.T.To, x.Version.TimeoutDueAfter(st)) &&
+			x.excusesTimeout(seq, x.Version.TimeoutDueAfter(st)) {
 			in.KeepFinding(w.takeBackTimeout(x.Version, seq))
 			in.TimedOut = FlagIf(in.TimedOut != seq, in.TimedOut)
 		}

@@ -281,7 +281,8 @@ func (in *Instance) EditPossible() *statev1.Possibilities {
 // copyOfPossibilities returns a shallow copy of p, which may be nil. The copy shares the lists, since those are replaced, never changed.
 func copyOfPossibilities(p *statev1.Possibilities) *statev1.Possibilities {
 	return &statev1.Possibilities{
-		States: p.GetStates(), Actions: p.GetActions(), Excused: p.GetExcused(), Unplaced: p.GetUnplaced(), Deviations: p.GetDeviations(), Resynced: p.GetResynced(),
+		States: p.GetStates(), Actions: p.GetActions(), Excused: p.GetExcused(), Unplaced: p.GetUnplaced(),
+		Deviations: p.GetDeviations(), Resynced: p.GetResynced(),
 		Ways: p.GetWays(),
 	}
 }

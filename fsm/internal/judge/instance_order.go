@@ -345,7 +345,8 @@ func (in *Instance) setAside(seq, rank uint64, st Step) {
 		t = model.Transition{From: in.State, Action: t.Action, To: in.State}
 	}
 	in.History.Set(seq, Step{
-		T: &t, Time: st.Time, StepInput: st.StepInput, OrderEvidence: st.OrderEvidence, RankOffset: int16(rank - seq), Kind: StepSetAside, Verdict: typesv1.Verdict_VERDICT_OK,
+		T: &t, Time: st.Time, StepInput: st.StepInput, OrderEvidence: st.OrderEvidence,
+		RankOffset: int16(rank - seq), Kind: StepSetAside, Verdict: typesv1.Verdict_VERDICT_OK,
 	})
 }
 

@@ -50,7 +50,8 @@ func (in *Instance) saveState(rank uint64, kept []*statev1.SavedState) *statev1.
 	var run statev1.InstanceRecord
 	in.Run.AddToRecord(&run)
 	state := &statev1.SavedState{
-		Seq: rank, LastSeq: in.Latest(), OrderUnknown: in.OrderUnknown, State: in.State, OffModel: in.OffModel, Conformance: in.Worst, Rules: rules.Clone(in.Rules),
+		Seq: rank, LastSeq: in.Latest(), OrderUnknown: in.OrderUnknown,
+		State: in.State, OffModel: in.OffModel, Conformance: in.Worst, Rules: rules.Clone(in.Rules),
 		Frontier: run.Frontier, FrontierAnywhere: run.FrontierAnywhere, FrontierFrom: run.FrontierFrom, RunViolations: run.RunViolations, Possible: in.Possible,
 	}
 	in.Saved = append(kept, state)
@@ -236,7 +237,9 @@ func (in *Instance) HasValidRanks() bool {
 	if slices.ContainsFunc(in.Saved, func(base *statev1.SavedState) bool { return base.Overlap > base.Seq }) {
 		return false
 	}
-	for _, base := range in.savedStatesWithin(in.Seq+1, func(base *statev1.SavedState) bool { return base != beforeFirstStep || in.Seq <= MaxReplayedInBurst }) {
+	for _, base := range in.savedStatesWithin(in.Seq+1, func(base *statev1.SavedState) bool {
+		return base != beforeFirstStep || in.Seq <= MaxReplayedInBurst
+	}) {
 		taken := make([]bool, in.Seq-base.Seq)
 		for seq := range in.stepsAfter(base) {
 			i := h.Rank(seq) - base.Seq - 1

@@ -201,9 +201,15 @@ func (j *Judge) countTimeout(key machine.Key, in *Instance, seq uint64, at int64
 		}
 	}
 	r := &statev1.ReportRecord{
-		Kind: typesv1.ReportKind_REPORT_KIND_TIMEOUT, Spec: in.Spec.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}.Proto(), Transition: machine.TransitionProto(*st.T),
-		State: st.T.To, Deadline: at, Rejected: rejectsTimeout(j.Spec(in.Spec).Definition.GetErrorPolicy()), Revisable: j.Entry.Level >= feature.Order && st.EventTime != 0,
-		Finding: f,
+		Kind:       typesv1.ReportKind_REPORT_KIND_TIMEOUT,
+		Spec:       in.Spec.Proto(),
+		Step:       machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}.Proto(),
+		Transition: machine.TransitionProto(*st.T),
+		State:      st.T.To,
+		Deadline:   at,
+		Rejected:   rejectsTimeout(j.Spec(in.Spec).Definition.GetErrorPolicy()),
+		Revisable:  j.Entry.Level >= feature.Order && st.EventTime != 0,
+		Finding:    f,
 	}
 	j.Report(r)
 	j.Impact.applyReport(in, r)
@@ -351,7 +357,8 @@ func (j *Judge) countImpossibleTime(key machine.Key, in *Instance, seq uint64) {
 	}
 	last := in.History.At(seq)
 	j.Ledger.Take(&statev1.ReportRecord{
-		Kind: rules.Unchecked, Spec: in.Spec.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}.Proto(), Time: j.Entry.Now, EventTime: last.EventTime,
+		Kind: rules.Unchecked, Spec: in.Spec.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}.Proto(),
+		Time: j.Entry.Now, EventTime: last.EventTime,
 		Finding: &typesv1.Finding{Kind: rules.Unchecked, Reason: rules.ImpossibleTime, Seq: seq, Action: last.T.Action},
 	})
 }

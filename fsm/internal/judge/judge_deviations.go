@@ -41,7 +41,14 @@ type DeviatingStep struct {
 // DeviatingStepAt returns the step seq of an instance's history in the form in which deviations are counted and reported.
 func (j *Judge) DeviatingStepAt(version *SpecVersionState, key machine.Key, in *Instance, seq uint64) DeviatingStep {
 	st := in.History.At(seq)
-	o := DeviatingStep{Ref: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}, T: *st.T, StoredAt: st.Time, data: st.Data, Judgement: st.Judgement, origin: st.Origin}
+	o := DeviatingStep{
+		Ref:       machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq},
+		T:         *st.T,
+		StoredAt:  st.Time,
+		data:      st.Data,
+		Judgement: st.Judgement,
+		origin:    st.Origin,
+	}
 	o.revisable = (st.HasFlag(Movable) || j.mayBeExcused(version, in, st)) && seq > 1
 	if j.Entry.Level >= feature.EventTimes {
 		o.eventTime = st.EventTime
@@ -139,7 +146,8 @@ func (j *Judge) countDeviation(version *SpecVersionState, o DeviatingStep) {
 	}
 	graver := d.Verdict == typesv1.Verdict_VERDICT_OK || worseVerdict(d.Verdict, judgement.GetVerdict()) != d.Verdict
 	if j.Entry.Level >= feature.Lookup && (d.Reason != judgement.GetReason() || d.Explanation != judgement.GetExplanation()) {
-		by := conformance.Severity(conformance.Of(version.ConformanceFacts(o.T, judgement.GetVerdict(), judgement))) - conformance.Severity(conformance.Of(version.factsOf(d)))
+		by := conformance.Severity(conformance.Of(version.ConformanceFacts(o.T, judgement.GetVerdict(), judgement))) -
+			conformance.Severity(conformance.Of(version.factsOf(d)))
 		// Of two equally severe judgements, prefer one from a look-up in the specification to an earlier one from comparing a learned model
 		// with the specification. Only the latter has a stored explanation.
 		graver = by > 0 || by == 0 && (graver || j.LooksUp(version) && d.Explanation != "")
@@ -212,7 +220,16 @@ func (j *Judge) deviationFor(version *SpecVersionState, o DeviatingStep) *machin
 	if d := version.Unshared[o.T]; d != nil {
 		return d
 	}
-	d := &machine.DeviationStats{T: o.T, Verdict: typesv1.Verdict_VERDICT_OK, First: o.Ref, FirstAt: o.StoredAt, FirstEvent: o.eventTime, Last: o.Ref, LastAt: o.StoredAt, LastEvent: o.eventTime}
+	d := &machine.DeviationStats{
+		T:          o.T,
+		Verdict:    typesv1.Verdict_VERDICT_OK,
+		First:      o.Ref,
+		FirstAt:    o.StoredAt,
+		FirstEvent: o.eventTime,
+		Last:       o.Ref,
+		LastAt:     o.StoredAt,
+		LastEvent:  o.eventTime,
+	}
 	if old, ok := version.Deviations.Get(d); ok {
 		*d = *old
 		d.Earlier = slices.Clone(old.Earlier)
@@ -270,7 +287,8 @@ func (j *Judge) sendDeviation(version *SpecVersionState, o DeviatingStep, judgem
 		return
 	}
 	j.QueueForCatalog(&statev1.OutboxItem{Spec: version.Key.Proto(), Transition: machine.TransitionProto(o.T), Deviation: &statev1.Deviation{
-		Verdict: judgement.GetVerdict(), Reason: judgement.GetReason(), Explanation: judgement.GetExplanation(), Grade: judgement.GetGrade(), First: o.Ref.Proto(), TimeUnixNano: o.StoredAt,
+		Verdict: judgement.GetVerdict(), Reason: judgement.GetReason(), Explanation: judgement.GetExplanation(),
+		Grade: judgement.GetGrade(), First: o.Ref.Proto(), TimeUnixNano: o.StoredAt,
 	}})
 }
 
@@ -293,7 +311,12 @@ func (j *Judge) withdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 	case !listed && sv.Model.Has(o.T): // a person has accepted the transition, which removed its deviation
 		return
 	case !listed && sv.Overflow.GetSteps() > 0:
-		left := &statev1.OverflowRecord{Steps: sv.Overflow.Steps - 1, ForbiddenSteps: sv.Overflow.ForbiddenSteps, UnclearSteps: sv.Overflow.UnclearSteps, LastStoredTime: sv.Overflow.LastStoredTime}
+		left := &statev1.OverflowRecord{
+			Steps:          sv.Overflow.Steps - 1,
+			ForbiddenSteps: sv.Overflow.ForbiddenSteps,
+			UnclearSteps:   sv.Overflow.UnclearSteps,
+			LastStoredTime: sv.Overflow.LastStoredTime,
+		}
 		if conformance.Of(sv.ConformanceFacts(o.T, o.Judgement.GetVerdict(), o.Judgement)) == conformance.Forbidden {
 			left.ForbiddenSteps, _ = debt.Net(left.ForbiddenSteps, 1)
 		}
@@ -351,7 +374,8 @@ func (j *Judge) countPossible(key machine.Key, in *Instance, was, now possible.L
 // reportOfPossible returns the report which says that an instance has the possible deviation d at the step seq.
 func (j *Judge) reportOfPossible(key machine.Key, in *Instance, d *possible.Deviation, seq uint64) *statev1.ReportRecord {
 	r := &statev1.ReportRecord{
-		Kind: ledger.Possible, Time: j.Entry.Now, Spec: in.Spec.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}.Proto(), State: in.State, Possible: d,
+		Kind: ledger.Possible, Time: j.Entry.Now, Spec: in.Spec.Proto(),
+		Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}.Proto(), State: in.State, Possible: d,
 	}
 	if in.History.Has(seq) {
 		r.EventTime = in.History.At(seq).EventTime

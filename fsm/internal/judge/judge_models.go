@@ -76,7 +76,8 @@ func (j *Judge) removeResolvedDeviations(version *SpecVersionState, content *sta
 	pendingVersion := version.PendingVersion
 	for _, v := range content.GetTransitions() {
 		t := machine.TransitionOf(v.GetTransition())
-		if d, ok := version.Deviations.Get(&machine.DeviationStats{T: t}); ok && (d.RunViolation == nil || version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED && d.Reason != model.ReasonRunViolation) {
+		if d, ok := version.Deviations.Get(&machine.DeviationStats{T: t}); ok &&
+			(d.RunViolation == nil || version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED && d.Reason != model.ReasonRunViolation) {
 			// Until the model is sealed, a deviation stays if the run of an instance has proved it (d.RunViolation): the specification
 			// forbids its transition, although the model has learned it.
 			version.RemoveDeviation(t)
@@ -140,7 +141,8 @@ type AwaitingStep struct {
 func (w *AwaitingStep) Record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Awaiting{Awaiting: &statev1.AwaitingRecord{
 		Step: w.Ref.Proto(), Spec: w.Spec.Proto(), Transition: machine.TransitionProto(*w.Transition),
-		Settled: w.VersionsDecided, ModelVersion: w.ModelVersion, PendingVersion: w.PendingVersion, CauseSeq: w.Cause, MissingCauses: w.MissingCauses, RunViolation: w.Proof,
+		Settled: w.VersionsDecided, ModelVersion: w.ModelVersion, PendingVersion: w.PendingVersion,
+		CauseSeq: w.Cause, MissingCauses: w.MissingCauses, RunViolation: w.Proof,
 	}}}
 }
 

@@ -60,7 +60,9 @@ type adoptionInfo struct {
 // PlanSteps derives the steps that the observation c means for an instance in a state, and appends them to the list steps. That is no step,
 // one step, or one with an implied step before it. A resync never has an implied step. Unless PlanSteps returns an error, JudgeStep will
 // refuse none of the steps.
-func (j *Judge) PlanSteps(steps []StepFromObservation, key machine.Key, version *SpecVersionState, state string, c *statev1.Step) ([]StepFromObservation, *refusal.Error) {
+func (j *Judge) PlanSteps(
+	steps []StepFromObservation, key machine.Key, version *SpecVersionState, state string, c *statev1.Step,
+) ([]StepFromObservation, *refusal.Error) {
 	switch c.GetObservation().GetMode() {
 	case statev1.Observation_MODE_SKIP_UNKNOWN:
 		if IsBackfillOnly(c) {
@@ -79,7 +81,8 @@ func (j *Judge) PlanSteps(steps []StepFromObservation, key machine.Key, version 
 func (j *Judge) requestedTransition(version *SpecVersionState, state string, c *statev1.Step) model.Transition {
 	o := c.GetObservation()
 	t := model.Transition{From: cmp.Or(o.GetFromState(), state), Action: c.GetAction(), To: c.GetToState()}
-	if o.GetMode() == statev1.Observation_MODE_BEGINS && !version.beginsBy(t.Action) && (j.Entry.Level < feature.Adoption || !version.isWrongFirstAction(t.Action, t.To)) {
+	if o.GetMode() == statev1.Observation_MODE_BEGINS && !version.beginsBy(t.Action) &&
+		(j.Entry.Level < feature.Adoption || !version.isWrongFirstAction(t.Action, t.To)) {
 		t.Action, t.To = "", cmp.Or(t.To, version.Definition.GetInitialState(), state)
 	}
 	return t
@@ -88,7 +91,9 @@ func (j *Judge) requestedTransition(version *SpecVersionState, state string, c *
 // planTransition appends to the list steps what a request for the transition t means for an instance in a state. If t begins in another
 // state, an implied step leads there first. Then comes t itself, with its action or its target derived if that is empty. If t has no action
 // and keeps its state, t itself is no step.
-func (j *Judge) planTransition(steps []StepFromObservation, key machine.Key, version *SpecVersionState, state string, t model.Transition) (_ []StepFromObservation, err *refusal.Error) {
+func (j *Judge) planTransition(
+	steps []StepFromObservation, key machine.Key, version *SpecVersionState, state string, t model.Transition,
+) (_ []StepFromObservation, err *refusal.Error) {
 	if t.From != state {
 		steps = append(steps, StepFromObservation{T: model.Transition{From: state, Action: spec.Missed, To: t.From}, Kind: StepImplied})
 	}

@@ -68,7 +68,15 @@ func (j *Judge) SearchIfUnproved(rec *InstanceRecord, version *SpecVersionState,
 // to three attempts, which begin ever further back in the history. The parameter from is a rank: at least the steps from there on are
 // judged again. runSearch serves the feature levels from feature.Search on.
 func (j *Judge) runSearch(rec *InstanceRecord, version *SpecVersionState, draft *Instance, c revisionTrigger, from uint64) *HistoryRevision {
-	planner := orderSearchPlanner{judge: j, rec: rec, version: version, draft: draft, revisionTrigger: c, bases: draft.savedStatesForSearch(c.rank, from), budget: draft.searchBudget(c, j.Entry.Now)}
+	planner := orderSearchPlanner{
+		judge:           j,
+		rec:             rec,
+		version:         version,
+		draft:           draft,
+		revisionTrigger: c,
+		bases:           draft.savedStatesForSearch(c.rank, from),
+		budget:          draft.searchBudget(c, j.Entry.Now),
+	}
 	a := planner.attemptNear(from)
 	if a == nil {
 		return nil
@@ -106,7 +114,8 @@ func (j *Judge) ReviseBeginning(rec *InstanceRecord, version *SpecVersionState, 
 			first.Time = j.Entry.Now
 			draft.AddUnjudged(first, draft.History.Len()+1)
 		}
-	case first.Replayable() && !first.HasFlag(ReportedTwice) && first.HasFlag(FromSource) != begin.HasFlag(FromSource) && first.T.To == begin.T.To && max(apart, -apart) <= tolerance:
+	case first.Replayable() && !first.HasFlag(ReportedTwice) && first.HasFlag(FromSource) != begin.HasFlag(FromSource) &&
+		first.T.To == begin.T.To && max(apart, -apart) <= tolerance:
 		first.Data = j.MergeData(first.Data, begin.Data)
 		first.Stamp = first.Stamp.Or(begin.Stamp)
 		first.Flags |= ReportedTwice | MixedReporters
@@ -283,7 +292,9 @@ func (j *Judge) replayAdopted(rec *InstanceRecord, version *SpecVersionState) *r
 
 // planAgain derives anew, for a replay, which steps the request behind the stored step st leads to if it finds the instance in the given
 // state. It appends them to the list steps: an implied step, the request's own step, both or neither. state is empty for the beginning.
-func (j *Judge) planAgain(steps []StepFromObservation, key machine.Key, version *SpecVersionState, state string, st *Step) ([]StepFromObservation, *refusal.Error) {
+func (j *Judge) planAgain(
+	steps []StepFromObservation, key machine.Key, version *SpecVersionState, state string, st *Step,
+) ([]StepFromObservation, *refusal.Error) {
 	if state == "" {
 		return append(steps, StepFromObservation{T: *st.T}), nil
 	}

@@ -49,7 +49,8 @@ func (j *Judge) baseRuleStep(version *SpecVersionState, in *Instance, seq uint64
 	kept := in.History.At(seq)
 	st := rules.Step{
 		Seq: seq, From: kept.T.From, Action: kept.T.Action, To: kept.T.To, Now: kept.Time, Arrived: req.Arrived, EventTime: req.EventTime,
-		Data: req.Data, ID: in.ID, Meta: in.Meta, MissingCauses: req.MissingCauses, Maybe: j.ambiguousActions(version, kept), ByEvents: j.Entry.Level >= feature.EventTime, WentLive: req.wentLive,
+		Data: req.Data, ID: in.ID, Meta: in.Meta, MissingCauses: req.MissingCauses, Maybe: j.ambiguousActions(version, kept),
+		ByEvents: j.Entry.Level >= feature.EventTime, WentLive: req.wentLive,
 	}
 	st.Uncertainty, st.NamesMissingKey = kept.ClockUncertainty(), j.Entry.Level >= feature.Proof
 	st.HeedsLeftOut = j.Entry.Level >= feature.LeftOut
@@ -173,7 +174,13 @@ func (j *Judge) CountAndReportFinding(version *SpecVersionState, key machine.Key
 
 // reportFinding reports a finding of a rule or a timeout, or its withdrawal, with the details of its step if the history has that.
 func (j *Judge) reportFinding(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding) {
-	r := &statev1.ReportRecord{Kind: f.Kind, Spec: version.Key.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: f.Seq}.Proto(), State: in.State, Finding: f}
+	r := &statev1.ReportRecord{
+		Kind:    f.Kind,
+		Spec:    version.Key.Proto(),
+		Step:    machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: f.Seq}.Proto(),
+		State:   in.State,
+		Finding: f,
+	}
 	if in.History.Has(f.Seq) && !f.ExistingRows {
 		st := in.History.At(f.Seq)
 		r.Transition, r.EventTime, r.Data = machine.TransitionProto(*st.T), st.EventTime, string(st.Data)
@@ -211,7 +218,12 @@ func RejectsRule(p *typesv1.ErrorPolicy) bool {
 // source. It updates the history, and the example findings that the shard's counters keep. It counts nothing, since the finding is not new.
 func (j *Judge) redateFindingToGap(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding) {
 	in.KeepFinding(f)
-	r := &statev1.ReportRecord{Kind: f.Kind, Spec: version.Key.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: f.Seq}.Proto(), Finding: f}
+	r := &statev1.ReportRecord{
+		Kind:    f.Kind,
+		Spec:    version.Key.Proto(),
+		Step:    machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: f.Seq}.Proto(),
+		Finding: f,
+	}
 	if f.Kind == rules.Timeout {
 		r.State = f.Key[0]
 	}

@@ -148,7 +148,8 @@ func (j *Judge) FollowHistory(version *SpecVersionState, in *Instance, learning 
 		run.FromRank = in.History.Rank(steps[0])
 	}
 	if whole && !in.Adopted && !version.isForeignStep(in, 1) {
-		if first := in.History.At(1); first.Verdict == typesv1.Verdict_VERDICT_OK && !version.acceptsUnspecified(*first.T) || first.T.To == version.Definition.GetInitialState() {
+		if first := in.History.At(1); first.Verdict == typesv1.Verdict_VERDICT_OK && !version.acceptsUnspecified(*first.T) ||
+			first.T.To == version.Definition.GetInitialState() {
 			run.Frontier, run.Anywhere = version.internFrontier(version.Frontiers.Start()), false
 		}
 	}
@@ -179,7 +180,15 @@ func (j *Judge) followStep(version *SpecVersionState, run *RunState, in *Instanc
 	if !violates {
 		return
 	}
-	rec := &statev1.RunViolationRecord{Kind: kind, Seq: seq, FoundSeq: in.Latest(), Action: action, Actions: in.History.Rank(seq) - run.FromRank, Anywhere: run.Anywhere, WhileLearning: learning}
+	rec := &statev1.RunViolationRecord{
+		Kind:          kind,
+		Seq:           seq,
+		FoundSeq:      in.Latest(),
+		Action:        action,
+		Actions:       in.History.Rank(seq) - run.FromRank,
+		Anywhere:      run.Anywhere,
+		WhileLearning: learning,
+	}
 	rec.Before, _ = before.MarshalBinary() // never fails
 	for _, at := range in.History.UpTo(in.History.Before(seq), int(min(rec.Actions, MaxLastActions))) {
 		rec.LastActions = append(rec.LastActions, in.History.At(at).T.Action)
@@ -303,8 +312,14 @@ func (j *Judge) CountAllowed(version *SpecVersionState, key machine.Key, in *Ins
 	}
 	c, _ := version.ConformanceAt(&in.History, in.Run, seq)
 	st := *in.History.At(seq)
-	if c == conformance.OK && j.Entry.Level >= feature.Lookup && j.Learns(version) && !j.LooksUp(version) && !st.Kind.jumps(st.T) && !version.Table().HasAction(st.T.Action) && !version.acceptsUnspecified(*st.T) {
-		st.Judgement = &typesv1.Judgement{Verdict: st.Verdict, Reason: model.ReasonActionNotInSpec, SpecVersion: version.Key.Version, ModelVersion: version.ModelVersion}
+	if c == conformance.OK && j.Entry.Level >= feature.Lookup && j.Learns(version) && !j.LooksUp(version) &&
+		!st.Kind.jumps(st.T) && !version.Table().HasAction(st.T.Action) && !version.acceptsUnspecified(*st.T) {
+		st.Judgement = &typesv1.Judgement{
+			Verdict:      st.Verdict,
+			Reason:       model.ReasonActionNotInSpec,
+			SpecVersion:  version.Key.Version,
+			ModelVersion: version.ModelVersion,
+		}
 		in.History.Set(seq, st)
 		c, _ = version.ConformanceAt(&in.History, in.Run, seq)
 		j.reportViolations(version, key, in, []*RunViolation{{Record: &statev1.RunViolationRecord{

@@ -339,11 +339,13 @@ func (j *Judge) compareWithModel(version *SpecVersionState, inst *Instance, t mo
 
 // CheckModelLimit returns an error if a learning model would have to learn the transition t, but has reached its size limit.
 func (j *Judge) CheckModelLimit(version *SpecVersionState, t model.Transition, kind StepKind) *refusal.Error {
-	if version.Mode != typesv1.ModelMode_MODEL_MODE_LEARNING || !version.ModelIsFull() || j.LooksUp(version) || kind.jumps(&t) || version.findTransition(t) != nil {
+	if version.Mode != typesv1.ModelMode_MODEL_MODE_LEARNING || !version.ModelIsFull() || j.LooksUp(version) ||
+		kind.jumps(&t) || version.findTransition(t) != nil {
 		return nil
 	}
 	return refusal.Errorf(typesv1.Reason_REASON_MODEL_LIMIT,
-		"the model of %q has reached %d transitions and cannot learn more: its states probably carry data, such as an id or a count", version.Key.Name, spec.MaxModelTransitions)
+		"the model of %q has reached %d transitions and cannot learn more: its states probably carry data, such as an id or a count",
+		version.Key.Name, spec.MaxModelTransitions)
 }
 
 // judgeJump judges a step that stands for no known action: an adoption, a resync, an implied step, or one whose action could not be
@@ -390,7 +392,8 @@ func (j *Judge) TargetFrom(version *SpecVersionState, key machine.Key, from, act
 		return to[0], nil
 	case len(to) > 1:
 		return "", refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
-			"the action %q leads from the state %q of %q to several states: name the one that the instance is in now, %s", action, from, key.ID, wording.List(to, "or"))
+			"the action %q leads from the state %q of %q to several states: name the one that the instance is in now, %s",
+			action, from, key.ID, wording.List(to, "or"))
 	case j.Entry.Level >= feature.Lookup && !j.LooksUp(version) && version.specMayChangeState(from, action):
 		return "", refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
 			"the model has not seen where the action %q leads from the state %q of %q: name the state that the instance is in now", action, from, key.ID)

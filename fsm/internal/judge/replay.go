@@ -118,7 +118,13 @@ func (r *replayer) take(e *requestSeqs) {
 		impliedPlan, steps = steps[:1], steps[1:]
 	}
 	if len(impliedPlan) > 0 && e.impliedSeq == 0 {
-		implied := Step{T: stored.T, Time: now, StepInput: stored.WithoutData(), OrderEvidence: stored.ForPlannedStep(impliedPlan[0], false), RankOffset: unranked}
+		implied := Step{
+			T:             stored.T,
+			Time:          now,
+			StepInput:     stored.WithoutData(),
+			OrderEvidence: stored.ForPlannedStep(impliedPlan[0], false),
+			RankOffset:    unranked,
+		}
 		in.AddUnjudged(implied, in.History.Len()+1)
 		e.impliedSeq = in.Seq
 	}

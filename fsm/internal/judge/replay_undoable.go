@@ -73,7 +73,8 @@ func newUndoableReplay(o *orderSearch, r *recentSteps, timeOrderFaults []faultKe
 func (u *undoableReplay) Take(i int) reorder.Outcome {
 	in := u.in
 	f := undoFrame{
-		replayProgress: u.replayProgress, state: in.State, rules: in.Rules, possible: in.Possible, latestSeq: in.Latest(), timedOut: in.TimedOut, historyHash: u.historyHash,
+		replayProgress: u.replayProgress, state: in.State, rules: in.Rules, possible: in.Possible,
+		latestSeq: in.Latest(), timedOut: in.TimedOut, historyHash: u.historyHash,
 		findings: len(u.findings),
 	}
 	if i < len(u.order) {

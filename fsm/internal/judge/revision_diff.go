@@ -36,7 +36,14 @@ type revisionDiff struct {
 // counts and reports those that it has in addition, and corrects the stored responses that retries of requests get. It returns the sorted
 // sequence numbers of the steps of which it has withdrawn a finding. The caller must store the record.
 func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (withdrawn []uint64) {
-	diff := revisionDiff{findingWithdrawal: newWithdrawal(j, rec, revision.version, revision.MissingReason), base: revision.base, old: revision.old, best: revision.best, before: rec.Live, after: revision.best.rec.Live}
+	diff := revisionDiff{
+		findingWithdrawal: newWithdrawal(j, rec, revision.version, revision.MissingReason),
+		base:              revision.base,
+		old:               revision.old,
+		best:              revision.best,
+		before:            rec.Live,
+		after:             revision.best.rec.Live,
+	}
 	diff.state = diff.after.State
 	for _, e := range revision.best.requests {
 		diff.withdrawStep(e.impliedSeq)

@@ -43,7 +43,12 @@ const (
 // newOpenFaultFinder returns a finder for the open faults among the recent steps of the instance in, after the change c. It covers at least
 // the steps whose rank is the parameter from or higher. stored is the instance before the change; the two instances may be the same.
 func newOpenFaultFinder(j *Judge, version *SpecVersionState, in, stored *Instance, c revisionTrigger, from uint64) *openFaultFinder {
-	finder := &openFaultFinder{recentSteps: newRecentSteps(j, version, in, from), revisionTrigger: c, stored: stored, budget: stored.searchBudget(c, j.Entry.Now)}
+	finder := &openFaultFinder{
+		recentSteps:     newRecentSteps(j, version, in, from),
+		revisionTrigger: c,
+		stored:          stored,
+		budget:          stored.searchBudget(c, j.Entry.Now),
+	}
 	finder.lastArrived, finder.firstAffected = finder.index(in.Seq), finder.firstFrom(c.rank)
 	lastRaces := finder.lastArrived > 0 && finder.maySwap(finder.lastArrived-1, finder.lastArrived)
 	switch {

@@ -110,7 +110,8 @@ func NewSpecVersionState(key machine.SpecKey) *SpecVersionState {
 // Define gives the version its specification d, and builds the indexes, rules and caches that follow from it. If d is nil, the
 // specification counts as not installed.
 func (sv *SpecVersionState) Define(d *typesv1.Specification) {
-	sv.Definition, sv.TimeSettings, sv.explanations, sv.Cache = d, timeSettingsOf(d), &judgementTextCache{known: map[judgementTextKey]*typesv1.Judgement{}}, &ModelQueryCache{}
+	sv.Definition, sv.TimeSettings, sv.explanations, sv.Cache =
+		d, timeSettingsOf(d), &judgementTextCache{known: map[judgementTextKey]*typesv1.Judgement{}}, &ModelQueryCache{}
 	sv.RuleSet = rules.New(d)
 	for len(sv.RuleCounts) < sv.RuleSet.Len() {
 		sv.RuleCounts = append(sv.RuleCounts, &typesv1.RuleCounts{})
@@ -298,7 +299,8 @@ func (sv *SpecVersionState) acceptsUnspecified(t model.Transition) bool {
 // says that the transition violates the specification, alone or together with them. It also does nothing if the model has the transition,
 // or if there are too many pending deviations.
 func (sv *SpecVersionState) AddPending(t model.Transition, judgement *typesv1.Judgement) {
-	violates := judgement.GetVerdict() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT || judgement.GetWithPending() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
+	violates := judgement.GetVerdict() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT ||
+		judgement.GetWithPending() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
 	if !violates && !sv.Model.Has(t) && sv.Pending.Len() < machine.MaxPending && sv.Pending.Add(t, sv.PendingVersion+1) {
 		sv.PendingVersion++
 	}

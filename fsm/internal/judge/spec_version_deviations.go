@@ -175,7 +175,15 @@ func (sv *SpecVersionState) RetireInto(l ledger.Ledger, level uint32) {
 			last := &statev1.ReportRecord{
 				Spec: first.Spec, Step: d.Last.Proto(), Time: d.LastAt, EventTime: d.LastEvent, Judgement: &typesv1.Judgement{Explanation: d.Explanation},
 			}
-			l.Add(ledger.Entry{Key: key(d.T), Count: d.Count, Last: d.LastStored(), Conformance: c, First: first, Recent: []*statev1.ReportRecord{last}, Course: d.Histogram})
+			l.Add(ledger.Entry{
+				Key:         key(d.T),
+				Count:       d.Count,
+				Last:        d.LastStored(),
+				Conformance: c,
+				First:       first,
+				Recent:      []*statev1.ReportRecord{last},
+				Course:      d.Histogram,
+			})
 		}
 		return true
 	})

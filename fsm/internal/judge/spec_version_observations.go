@@ -49,7 +49,10 @@ func (sv *SpecVersionState) FirstStepAsObserved(c *statev1.Step) (first StepFrom
 	case o.GetMode() == statev1.Observation_MODE_BEGINS:
 		return StepFromObservation{T: model.Init(cmp.Or(c.GetToState(), sv.Definition.GetInitialState()))}, false
 	default:
-		return StepFromObservation{T: model.Init(cmp.Or(o.GetFromState(), c.GetToState(), sv.Table().OnlyTarget(c.GetAction()))), Kind: StepAdopted}, o.GetFromState() != ""
+		return StepFromObservation{
+			T:    model.Init(cmp.Or(o.GetFromState(), c.GetToState(), sv.Table().OnlyTarget(c.GetAction()))),
+			Kind: StepAdopted,
+		}, o.GetFromState() != ""
 	}
 }
 

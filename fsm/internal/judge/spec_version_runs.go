@@ -35,7 +35,8 @@ func FrontiersOf(name string, t *statev1.FrontierTable) (*model.Frontiers, error
 	table := model.FrontierTable{Spec: name, Actions: t.GetActions(), Start: t.GetStart(), States: make([][]string, len(t.GetPlaces()))}
 	for i, node := range t.GetPlaces() {
 		if len(node.GetActions()) != len(node.GetTargets()) {
-			return nil, fmt.Errorf("frontier table of %q: place %d has %d actions and %d targets, but each action needs one target", name, i, len(node.GetActions()), len(node.GetTargets()))
+			return nil, fmt.Errorf("frontier table of %q: place %d has %d actions and %d targets, but each action needs one target",
+				name, i, len(node.GetActions()), len(node.GetTargets()))
 		}
 		steps := make([]model.FrontierStep, len(node.GetActions()))
 		for k, action := range node.GetActions() {

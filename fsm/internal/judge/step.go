@@ -101,7 +101,8 @@ func (k StepKind) jumps(t *model.Transition) bool {
 // Record returns the step in the form in which a snapshot of the shard stores it.
 func (st *Step) Record() *statev1.StepRecord {
 	return &statev1.StepRecord{
-		Transition: machine.TransitionProto(*st.T), Time: st.Time, EventTime: st.EventTime, Verdict: st.Verdict, Judgement: st.Judgement, Origin: st.Origin, TimedOut: st.TimedOut,
+		Transition: machine.TransitionProto(*st.T), Time: st.Time, EventTime: st.EventTime,
+		Verdict: st.Verdict, Judgement: st.Judgement, Origin: st.Origin, TimedOut: st.TimedOut,
 		Data: string(st.Data), Findings: st.Findings.List(), Kind: typesv1.StepKind(st.Kind), Stamp: string(st.Stamp),
 		Evidence: uint32(st.Flags), Source: st.Source, Database: uint32(st.Database), Shift: int32(st.RankOffset), Rare: st.Extra,
 	}

@@ -48,7 +48,15 @@ type findingWithdrawal struct {
 // present version. The helper assumes that the instance keeps its state. missingReason says why a step is missing if that is the cause of
 // the withdrawal, and is empty otherwise.
 func newWithdrawal(j *Judge, rec *InstanceRecord, version *SpecVersionState, missingReason string) *findingWithdrawal {
-	return &findingWithdrawal{judge: j, key: rec.Key, version: version, versions: j.VersionSpansOf(rec), counted: rec.Live, state: rec.Live.State, missingReason: missingReason}
+	return &findingWithdrawal{
+		judge:         j,
+		key:           rec.Key,
+		version:       version,
+		versions:      j.VersionSpansOf(rec),
+		counted:       rec.Live,
+		state:         rec.Live.State,
+		missingReason: missingReason,
+	}
 }
 
 // takeBackStep takes the step seq out of the count of its transition and, if it has deviated, out of its deviation.
@@ -88,7 +96,12 @@ func (w *findingWithdrawal) takeBackFromDeviation(version machine.SpecKey, o Dev
 // finding, such as its time. The parameter from is a lower bound of the step's sequence number, which tells which version has counted it.
 func (w *findingWithdrawal) takeBackForgotten(t model.Transition, c *statev1.Charge, from uint64) {
 	h := &w.counted.History
-	o := DeviatingStep{Ref: machine.StepRef{Key: w.key, Incarnation: w.counted.Incarnation, Seq: c.Seq}, T: t, StoredAt: h.At(h.First).Time, eventTime: c.Happened}
+	o := DeviatingStep{
+		Ref:       machine.StepRef{Key: w.key, Incarnation: w.counted.Incarnation, Seq: c.Seq},
+		T:         t,
+		StoredAt:  h.At(h.First).Time,
+		eventTime: c.Happened,
+	}
 	w.takeBackFromDeviation(w.versionThatCounts(t, from), o)
 }
 
@@ -244,7 +257,12 @@ func (r *reingestWithdrawal) withdrawViolations(version *SpecVersionState, run *
 		switch {
 		case v.Record.GetSeq() != seq:
 		case v.Record.GetWhileLearning():
-			r.judge.withdrawDeviation(version.Key, DeviatingStep{Ref: machine.StepRef{Key: r.key, Incarnation: r.counted.Incarnation, Seq: seq}, T: *st.T, StoredAt: st.Time, eventTime: st.EventTime})
+			r.judge.withdrawDeviation(version.Key, DeviatingStep{
+				Ref:       machine.StepRef{Key: r.key, Incarnation: r.counted.Incarnation, Seq: seq},
+				T:         *st.T,
+				StoredAt:  st.Time,
+				eventTime: st.EventTime,
+			})
 			r.judge.Impact.withdrawStep(r.counted, seq, *st.T)
 		case st.Verdict == typesv1.Verdict_VERDICT_OK && !st.Origin.GetDeviates():
 			key := ledger.Key{Namespace: r.key.Namespace, Spec: version.Key.Name, Version: version.Key.Version, Kind: ledger.Step, Transition: *st.T}

@@ -180,7 +180,8 @@ func (d *DeviationStats) Record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Deviation{Deviation: &statev1.DeviationRecord{
 		Transition: TransitionProto(d.T), Verdict: d.Verdict, Reason: d.Reason, Explanation: d.Explanation, Grade: d.Grade, Count: d.Count,
 		First: d.First.Proto(), FirstTime: d.FirstAt, Last: d.Last.Proto(), LastTime: d.LastAt, Order: d.Order, Joint: d.Joint, RunViolation: d.RunViolation,
-		FirstEventTime: d.FirstEvent, LastEventTime: d.LastEvent, Consequences: d.ConsequencesMessage(), LastStoredTime: d.StoredAt, ConsequenceHappened: d.ConsequenceHappened, Course: d.Histogram.Flat(),
+		FirstEventTime: d.FirstEvent, LastEventTime: d.LastEvent, Consequences: d.ConsequencesMessage(),
+		LastStoredTime: d.StoredAt, ConsequenceHappened: d.ConsequenceHappened, Course: d.Histogram.Flat(),
 		Withdrawn: d.Withdrawn, WithdrawnConsequences: d.WithdrawnConsequences, Earlier: exampleRecords(d.Earlier),
 	}}}
 }
@@ -188,12 +189,16 @@ func (d *DeviationStats) Record() *statev1.Record {
 // RestoreDeviation decodes a deviation from its record in a machine's snapshot.
 func RestoreDeviation(d *statev1.DeviationRecord) *DeviationStats {
 	return &DeviationStats{
-		T: TransitionOf(d.GetTransition()), Verdict: d.GetVerdict(), Reason: d.GetReason(), Explanation: d.GetExplanation(), Grade: d.GetGrade(), Count: d.GetCount(),
+		T: TransitionOf(d.GetTransition()), Verdict: d.GetVerdict(), Reason: d.GetReason(),
+		Explanation: d.GetExplanation(), Grade: d.GetGrade(), Count: d.GetCount(),
 		First: StepRefOf(d.GetFirst()), FirstAt: d.GetFirstTime(), Last: StepRefOf(d.GetLast()), LastAt: d.GetLastTime(),
 		Order: d.GetOrder(), Joint: d.GetJoint(), RunViolation: d.GetRunViolation(), FirstEvent: d.GetFirstEventTime(), LastEvent: d.GetLastEventTime(),
 		Consequences: d.GetConsequences().GetCount(), ConsequenceExamples: d.GetConsequences().GetExamples(), StoredAt: d.GetLastStoredTime(),
-		ConsequenceHappened: d.GetConsequenceHappened(),
-		Histogram:           ledger.CourseOf(d.GetCourse()), Withdrawn: d.GetWithdrawn(), WithdrawnConsequences: d.GetWithdrawnConsequences(), Earlier: restoreExamples(d.GetEarlier()),
+		ConsequenceHappened:   d.GetConsequenceHappened(),
+		Histogram:             ledger.CourseOf(d.GetCourse()),
+		Withdrawn:             d.GetWithdrawn(),
+		WithdrawnConsequences: d.GetWithdrawnConsequences(),
+		Earlier:               restoreExamples(d.GetEarlier()),
 	}
 }
 

@@ -174,7 +174,8 @@ type RecordIndexSummary struct {
 func summarize(version *judge.SpecVersionState, r *judge.InstanceRecord, level uint32) (s RecordIndexSummary, soonest int64) {
 	in := r.Live
 	s = RecordIndexSummary{BucketKey{Spec: in.Spec, State: in.State, Flags: IsLive}, indexedFieldsOf(r, 0), in.Incarnation, in.Seq}
-	s.Flags |= BucketFlags(judge.FlagIf(in.OffModel, uint64(IsOffModel)) | judge.FlagIf(in.Overdue(), uint64(IsOverdue)) | judge.FlagIf(s.Due != machine.NoDeadline, uint64(HasRuleDeadline)))
+	s.Flags |= BucketFlags(judge.FlagIf(in.OffModel, uint64(IsOffModel)) | judge.FlagIf(in.Overdue(), uint64(IsOverdue)) |
+		judge.FlagIf(s.Due != machine.NoDeadline, uint64(HasRuleDeadline)))
 	s.Flags |= BucketFlags(judge.FlagIf(in.HasFindings(), uint64(HasFindings)))
 	if level >= feature.Accounts {
 		s.Flags |= HasUncheckedReasons

@@ -64,7 +64,15 @@ type RecordCache struct {
 // NewRecordCache returns an empty cache in front of store, with a memory budget of limit bytes. It assumes that the store is empty until
 // the caller loads the store's metadata (StoreMetadata.Load). fail is called with the error of every read that fails.
 func NewRecordCache(store kv.Store, limit int, fail func(error)) *RecordCache {
-	rc := &RecordCache{Store: store, Limit: limit, OpenLimit: limit / 2, Limits: DefaultLimits, fail: fail, Entries: map[machine.Key]*CacheEntry{}, StoreMetadata: StoreMetadata{Slots: machine.AllSlots(), nextBucket: 1}}
+	rc := &RecordCache{
+		Store:         store,
+		Limit:         limit,
+		OpenLimit:     limit / 2,
+		Limits:        DefaultLimits,
+		fail:          fail,
+		Entries:       map[machine.Key]*CacheEntry{},
+		StoreMetadata: StoreMetadata{Slots: machine.AllSlots(), nextBucket: 1},
+	}
 	rc.Names = &NameInterner{}
 	rc.ChangedOrder = &sortedChangedRecords{}
 	rc.ResetExpiryQueues()

@@ -63,7 +63,10 @@ type tombstoneExpiryQueue struct {
 // they are needed.
 func (rc *RecordCache) ResetExpiryQueues() {
 	for i := range rc.expiryQueues {
-		rc.expiryQueues[i] = tombstoneExpiryQueue{loaded: machine.NewTree(TombstoneExpiry.less), loadedThrough: TombstoneExpiry{untimed: i == 1, At: math.MinInt64}}
+		rc.expiryQueues[i] = tombstoneExpiryQueue{
+			loaded:        machine.NewTree(TombstoneExpiry.less),
+			loadedThrough: TombstoneExpiry{untimed: i == 1, At: math.MinInt64},
+		}
 	}
 }
 

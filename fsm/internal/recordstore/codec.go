@@ -129,14 +129,16 @@ const (
 // result is the head.
 func appendPacked(b []byte, r *judge.InstanceRecord, o *segmentDirectory) []byte {
 	in := r.Live
-	flags, first := byte(judge.FlagIf(len(r.Lost)+len(r.EarlierVersions)+len(r.PrunedIn)+len(*r.MissingSteps()) > 0, packedExtra)|judge.FlagIf(len(r.Window.Ahead()) > 0, packedAhead)), &requests.Request{}
+	flags, first := byte(judge.FlagIf(len(r.Lost)+len(r.EarlierVersions)+len(r.PrunedIn)+len(*r.MissingSteps()) > 0, packedExtra)|
+		judge.FlagIf(len(r.Window.Ahead()) > 0, packedAhead)), &requests.Request{}
 	if r.Window.Len() > 0 {
 		first = r.Window.At(0)
 	}
 	var order *statev1.OrderRecord
 	if in != nil {
 		order = in.InstanceOrderState.Record()
-		flags |= packedLive | byte(judge.FlagIf(in.Run != nil, packedRunState)|judge.FlagIf(in.Rules != nil, packedRules)|judge.FlagIf(in.Rows.Record != nil || order != nil || in.Deviations != nil, packedExtra))
+		flags |= packedLive | byte(judge.FlagIf(in.Run != nil, packedRunState)|judge.FlagIf(in.Rules != nil, packedRules)|
+			judge.FlagIf(in.Rows.Record != nil || order != nil || in.Deviations != nil, packedExtra))
 		flags |= byte(judge.FlagIf(in.Rounds != "", packedExtra))
 		if in.OffModel {
 			flags |= packedOffModel
@@ -237,7 +239,9 @@ func packRequests(b []byte, list *segments.List[requests.Request], r *judge.Inst
 	for i := range list.Len() {
 		e := list.At(i)
 		var id [16]byte
-		flags := byte(min(e.Kind, PackedKind)) | byte(judge.FlagIf(e.Broken, packedBroken)|judge.FlagIf(e.Effect != 0, packedEffect)|judge.FlagIf(e.AfterForbidden, packedAfterForbidden))
+		flags := byte(min(e.Kind, PackedKind)) |
+			byte(judge.FlagIf(e.Broken, packedBroken)|judge.FlagIf(e.Effect != 0, packedEffect)|
+				judge.FlagIf(e.AfterForbidden, packedAfterForbidden))
 		if requests.ParseUUID(&id, e.ID) {
 			flags |= packedUUID
 		}
@@ -465,7 +469,14 @@ func (d *RecordDecoder) requests(n int, r *judge.InstanceRecord, add func(reques
 		if flags&packedStep != 0 {
 			e, _ = RequestFromHistory(r.Live, kind, seq)
 		} else {
-			e = requests.Request{Kind: kind, Seq: seq, At: before.At + d.varint(), Incarnation: r.Incarnation + uint64(d.varint()), Verdict: typesv1.Verdict(uint32(d.uvarint())), From: d.text()}
+			e = requests.Request{
+				Kind:        kind,
+				Seq:         seq,
+				At:          before.At + d.varint(),
+				Incarnation: r.Incarnation + uint64(d.varint()),
+				Verdict:     typesv1.Verdict(uint32(d.uvarint())),
+				From:        d.text(),
+			}
 		}
 		e.ID, e.Hash, e.Index, e.Broken = id, hash, index, flags&packedBroken != 0
 		e.Effect, e.AfterForbidden = effect, flags&packedAfterForbidden != 0
@@ -513,7 +524,10 @@ func unpackObserved(d *RecordDecoder, r *judge.InstanceRecord, since int64) {
 		flags := d.uvarint()
 		// Copy the names of the source and the specification. The shard may keep them for good, with the highest position that it has read
 		// of the source, and they would keep the whole packed record in memory.
-		at := judge.SourcePosition{Global: flags&packedGlobal != 0, SourceSpecKey: judge.SourceSpecKey{Source: strings.Clone(d.text()), Spec: strings.Clone(d.text())}}
+		at := judge.SourcePosition{
+			Global:        flags&packedGlobal != 0,
+			SourceSpecKey: judge.SourceSpecKey{Source: strings.Clone(d.text()), Spec: strings.Clone(d.text())},
+		}
 		at.Major, at.Minor, at.Time = d.uvarint(), d.uvarint(), since+d.varint()
 		if flags&packedRead != 0 {
 			at.EventTime, at.Read = d.varint(), unpackMessage(d, &statev1.ReadRecord{})

@@ -93,7 +93,8 @@ func packStep(b []byte, h *judge.StepHistory, seq uint64, before *judge.Step) []
 	hasEvidence := st.OrderEvidence != judge.OrderEvidence{} || st.RankOffset != 0
 	verdict, kind := uint64(uint32(st.Verdict)), uint64(st.Kind)|judge.FlagIf(hasEvidence, kindWithEvidence)|judge.FlagIf(st.Stamp != "", kindWithStamp)
 	b = binary.AppendUvarint(b, (verdict&1|kind<<1|verdict>>1<<9)<<stepFlagBits|
-		judge.FlagIf(st.EventTime != 0, stepEventTime)|judge.FlagIf(st.Judgement != nil, stepJudged)|judge.FlagIf(st.Origin != nil, stepOrigin)|judge.FlagIf(st.TimedOut, stepTimedOut)|
+		judge.FlagIf(st.EventTime != 0, stepEventTime)|judge.FlagIf(st.Judgement != nil, stepJudged)|
+		judge.FlagIf(st.Origin != nil, stepOrigin)|judge.FlagIf(st.TimedOut, stepTimedOut)|
 		judge.FlagIf(st.Data != "", stepData)|judge.FlagIf(st.Findings != nil, stepFindings))
 	b = packTransition(b, st.T, before.T)
 	if hasEvidence {
@@ -129,7 +130,11 @@ func packStep(b []byte, h *judge.StepHistory, seq uint64, before *judge.Step) []
 func (c *RecordCodec) unpackStep(d *RecordDecoder, h *judge.StepHistory, before *judge.Step) judge.Step {
 	flags := d.uvarint()
 	above := flags >> stepFlagBits
-	st := judge.Step{Verdict: typesv1.Verdict(uint32(above&1 | above>>9<<1)), Kind: judge.StepKind(above>>1) &^ (kindWithEvidence | kindWithStamp), TimedOut: flags&stepTimedOut != 0}
+	st := judge.Step{
+		Verdict:  typesv1.Verdict(uint32(above&1 | above>>9<<1)),
+		Kind:     judge.StepKind(above>>1) &^ (kindWithEvidence | kindWithStamp),
+		TimedOut: flags&stepTimedOut != 0,
+	}
 	st.T = c.unpackTransition(d, before.T)
 	if above>>1&kindWithEvidence != 0 {
 		unpackEvidence(d, &st, before)

@@ -174,7 +174,12 @@ func (w *WriteBack) addRecord(c *recordWrite) {
 		}
 	}
 	if value != nil || old.bucket != 0 {
-		w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: w.keep(AppendRecordKey(w.allocate(0), key)), Value: value, Rest: c.packed, Removed: c.ended && old.bucket != 0})
+		w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{
+			Key:     w.keep(AppendRecordKey(w.allocate(0), key)),
+			Value:   value,
+			Rest:    c.packed,
+			Removed: c.ended && old.bucket != 0,
+		})
 	}
 	if c.segments != nil {
 		w.addSegments(c)
