@@ -94,8 +94,8 @@ type InstanceView struct {
 	// rows has the keys of the database rows that belong to the instance, and the ids of the instances that its steps name as related.
 	rows       rows.Keys
 	deviations *statev1.Involvements
-	// viewBytes is the memory that the view holds, in bytes. It is set only if a search for instances has made the view (see Candidate).
-	viewBytes
+	// viewMemoryBytes is the memory that the view holds, in bytes. It is set only if a search for instances has made the view (see Candidate).
+	viewMemoryBytes
 }
 
 // Step returns the step with a sequence number, with its verdict and explanations. It returns false if the history does not have the step.

@@ -117,7 +117,7 @@ func TestPacked(t *testing.T) {
 			for range rapid.IntRange(0, most).Draw(rt, "steps") {
 				r.Live.History.Append(judge.Step{
 					T:    &model.Transition{From: names.Draw(rt, "from"), Action: names.Draw(rt, "action"), To: names.Draw(rt, "to")},
-					Time: time.Draw(rt, "time"), StepInput: judge.StepInput{EventTime: time.Draw(rt, "event")}, Verdict: verdict.Draw(rt, "verdict"),
+					Time: time.Draw(rt, "time"), StepPayload: judge.StepPayload{EventTime: time.Draw(rt, "event")}, Verdict: verdict.Draw(rt, "verdict"),
 					TimedOut: rapid.Bool().Draw(rt, "timed out"), Origin: drawOrigin(rt, &r.Live.History),
 					Judgement:     rapid.SampledFrom([]*typesv1.Judgement{nil, {}, {Reason: "A"}, {Reason: "A"}, {Explanation: "Because."}}).Draw(rt, "judgement"),
 					OrderEvidence: drawEvidence(rt), RankOffset: rapid.SampledFrom([]int16{0, 0, -3, judge.MaxRankOffset}).Draw(rt, "shift"), Kind: judge.StepKind(rapid.IntRange(0, int(judge.StepSetAside)).Draw(rt, "kind")),
@@ -301,7 +301,7 @@ func drawEvidence(rt *rapid.T) judge.OrderEvidence {
 		return judge.OrderEvidence{}
 	}
 	return judge.OrderEvidence{
-		Flags: judge.OrderFlags(rapid.Uint16().Draw(rt, "flags")), Source: rapid.SampledFrom([]uint32{0, 1, 1 << 31}).Draw(rt, "source"),
+		Flags: judge.OrderEvidenceFlags(rapid.Uint16().Draw(rt, "flags")), Source: rapid.SampledFrom([]uint32{0, 1, 1 << 31}).Draw(rt, "source"),
 		Database: rapid.SampledFrom([]uint16{0, 1 << 15}).Draw(rt, "database"),
 		Extra:    rapid.SampledFrom([]*statev1.RareEvidence{nil, {}, {Causes: []uint64{1, 4}}}).Draw(rt, "rare"),
 	}

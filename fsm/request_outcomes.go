@@ -29,14 +29,14 @@ import (
 type requestOutcomeCounter struct {
 	shard *Shard
 	// current has the caller of the request that is being applied, and why its step was not checked, if so.
-	current currentRequestInfo
+	current callerAndDropReason
 	// sums counts the judged and the ignored requests of the current log entry. They go into the ledger together (flush), which is cheaper
 	// than one by one.
 	sums []requestOutcomeCount
 }
 
-// currentRequestInfo has what the shard needs to count the outcome of the request that is being applied, and cannot see in its result.
-type currentRequestInfo struct {
+// callerAndDropReason has what the shard needs to count the outcome of the request that is being applied, and cannot see in its result.
+type callerAndDropReason struct {
 	// principal is the name of the authenticated caller.
 	principal string
 	// dropped is the outcome that says why the request's step was not checked, wholly or in part. It is ledger.Unaccounted, the zero value,
@@ -184,7 +184,7 @@ func (oc *requestOutcomeCounter) countRemoved(st heldStep, outcome ledger.Outcom
 		return
 	}
 	removing := oc.current
-	oc.current = currentRequestInfo{principal: st.principal}
+	oc.current = callerAndDropReason{principal: st.principal}
 	oc.count(st.cmd, outcome)
 	oc.current = removing
 }

@@ -477,7 +477,7 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	// The result of the request that releases this step has yet to be counted, even if no caller reads it. The held step's result must not
 	// reuse its memory.
 	s.results.keepLast(s.judge.ResultsUnread)
-	s.outcomes.current = currentRequestInfo{principal: st.principal}
+	s.outcomes.current = callerAndDropReason{principal: st.principal}
 	rec := s.loadRecord(key)
 	causes := s.findCauses(rec, st.cmd)
 	live := rec != nil && rec.Live != nil
@@ -776,6 +776,6 @@ func (s *Shard) keepLostStep(rec *judge.InstanceRecord, key Key, lost *statev1.L
 func countLostImpact(c *judge.AffectedInstanceCounter, in *judge.Instance, r *statev1.ReportRecord, st heldStep) {
 	key, _ := ledger.KeyOf(r)
 	if c.Active() && key.Spec != "" {
-		c.Count(in, impact.Finding{Key: c.KeyOf(key), Release: judge.InputOf(st.cmd).Stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})
+		c.Count(in, impact.Finding{Key: c.KeyOf(key), Release: judge.PayloadOf(st.cmd).Stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})
 	}
 }

@@ -291,9 +291,9 @@ func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, c
 			seq := steps[n-first]
 			st := in.History.At(seq)
 			seen := s.judge.RuleStep(to, in, seq, &judge.StepRequest{
-				StepInput: st.StepInput,
-				Arrived:   st.Time,
-				Sourced:   reports && st.HasFlag(judge.FromSource),
+				StepPayload: st.StepPayload,
+				Arrived:     st.Time,
+				Sourced:     reports && st.HasFlag(judge.FromSource),
 			})
 			if seen.Bounds && seen.MissingBefore == nil { // a missing step may matter to the new rules, if not to the old ones
 				seen.MissingBefore = excuser.MissingBefore(seq)

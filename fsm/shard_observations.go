@@ -390,7 +390,7 @@ func (s *Shard) lacksBeginning(rec *judge.InstanceRecord, c *statev1.Step) bool 
 	if first == nil || c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS {
 		return false
 	}
-	version, req := s.judge.Spec(in.Spec), judge.StepRequest{StepInput: judge.InputOf(c), Arrived: s.machine.Now}
+	version, req := s.judge.Spec(in.Spec), judge.StepRequest{StepPayload: judge.PayloadOf(c), Arrived: s.machine.Now}
 	req.OrderEvidence = judge.EvidenceOf(c, &req, s.machine.Now)
 	if !req.HasFlag(judge.Movable) || !s.judge.ReordersSteps(version, in) || !req.Precedes(first) ||
 		len(judge.WithoutID(c.GetAfter(), spec.Initialisation)) > 0 {
@@ -411,7 +411,7 @@ func (s *Shard) lacksBeginning(rec *judge.InstanceRecord, c *statev1.Step) bool 
 // mayFollowAdoption reports whether a step whose time is before the adoption of its instance may in truth have come after it: the tolerance
 // for clocks covers the difference, and the specification allows the step right after the adoption, or in the present state.
 func (s *Shard) mayFollowAdoption(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step, req *judge.StepRequest) bool {
-	first, next := rec.Live.GuessedAdoption(), judge.Step{Time: s.machine.Now, StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}
+	first, next := rec.Live.GuessedAdoption(), judge.Step{Time: s.machine.Now, StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence}
 	if first == nil || !req.Precedes(first) {
 		return false
 	}

@@ -119,7 +119,7 @@ func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (effect judg
 	h := &in.History
 	for seq := h.First; h.Has(seq) && h.At(seq).Time <= until; seq++ {
 		if st := h.At(seq); st.EventTime == at && in.StepMatches(seq, c) {
-			if at != 0 && (seq == 1 || st.Data == judge.InputOf(c).Data) {
+			if at != 0 && (seq == 1 || st.Data == judge.PayloadOf(c).Data) {
 				return judge.EffectAlreadyRead
 			}
 			effect = judge.EffectOutOfOrder // the step may be a copy of the stored one, or another event
@@ -281,7 +281,7 @@ func (s *Shard) fillsSkippedRange(rec *judge.InstanceRecord, c *statev1.Step) bo
 		return false
 	}
 	own, known := rec.Positions.Find(o.GetPosition().GetSource())
-	req := judge.StepRequest{StepInput: judge.InputOf(c), Arrived: s.machine.Now}
+	req := judge.StepRequest{StepPayload: judge.PayloadOf(c), Arrived: s.machine.Now}
 	e := judge.EvidenceOf(c, &req, s.machine.Now)
 	if !known || !e.HasFlag(judge.Movable) {
 		return false

@@ -77,9 +77,9 @@ type DeviationCount struct {
 	Verdict       typesv1.Verdict
 }
 
-// selectedDeviation is a deviation that a reader's filter has let pass, with a copy of its version of the specification, by which the
+// deviationWithVersion is a deviation that a reader's filter has let pass, with a copy of its version of the specification, by which the
 // deviation can be explained without the shard's lock.
-type selectedDeviation struct {
+type deviationWithVersion struct {
 	*machine.DeviationStats
 	version *judge.SpecVersionState
 	// severity is higher for a deviation with a worse conformance. It is set only when there are too many deviations, to keep the worst.
@@ -88,7 +88,7 @@ type selectedDeviation struct {
 
 // copyDeviations returns copies of the deviations that sel selects, which can be read without the lock. It takes the read lock. cut is set
 // if sel.Most has left out a wanted deviation.
-func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selectedDeviation, cut bool) {
+func (s *Shard) copyDeviations(sel DeviationSelection) (kept []deviationWithVersion, cut bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	for _, sv := range s.versionsOf(sel.Namespace, sel.Spec) {
@@ -102,7 +102,7 @@ func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selectedDeviation
 				return true
 			}
 			if sel.Wants == nil || sel.Wants(sv.Key, d.T) {
-				kept = append(kept, selectedDeviation{DeviationStats: d, version: version})
+				kept = append(kept, deviationWithVersion{DeviationStats: d, version: version})
 			} else {
 				sel.leaveOut(sv.Key, d)
 			}
@@ -120,11 +120,11 @@ func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selectedDeviation
 
 // keepWorst cuts a list of more than sel.Most deviations down to that many: those with the worst conformance, then the most frequent, then
 // the latest. It passes the counts of the others to the reader's callback sel.LeftOut.
-func (sel DeviationSelection) keepWorst(all []selectedDeviation) []selectedDeviation {
+func (sel DeviationSelection) keepWorst(all []deviationWithVersion) []deviationWithVersion {
 	for i, d := range all {
 		all[i].severity = conformance.Severity(d.version.ConformanceOfDeviation(d.DeviationStats))
 	}
-	slices.SortFunc(all, func(a, b selectedDeviation) int {
+	slices.SortFunc(all, func(a, b deviationWithVersion) int {
 		if c := cmp.Or(cmp.Compare(b.severity, a.severity), cmp.Compare(b.Count, a.Count), cmp.Compare(b.LastStored(), a.LastStored())); c != 0 {
 			return c
 		}

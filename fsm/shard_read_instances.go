@@ -178,9 +178,9 @@ type Candidate struct {
 	Terminal bool
 }
 
-// viewBytes is the memory that a reader's view of an instance holds, in bytes, by which a page of a search is kept small. The alias lets
+// viewMemoryBytes is the memory that a reader's view of an instance holds, in bytes, by which a page of a search is kept small. The alias lets
 // InstanceView embed sieve.Weight without gaining an exported field.
-type viewBytes = sieve.Weight
+type viewMemoryBytes = sieve.Weight
 
 // candidates runs a search for instances, and returns views of those that also pass its filter on metadata (Only.Sieve), if it has one. It
 // ends the page early once the views take too much memory, or as many instances have passed as that filter allows. If more is set, the next
@@ -229,7 +229,7 @@ func (s *Shard) appendCandidate(list []Candidate, key Key, steps StepChoice) []C
 func (s *Shard) candidate(r *judge.InstanceRecord, steps StepChoice) Candidate {
 	v := addDeadlinesToView(&s.judge, s.viewOf(r), r.Live)
 	readViewSteps(s.records, v, r, steps)
-	v.viewBytes = viewBytes(recordstore.ViewBytes(r))
+	v.viewMemoryBytes = viewMemoryBytes(recordstore.ViewBytes(r))
 	return Candidate{v, s.judge.TerminalStatusOf(s.judge.Spec(r.Spec), r.Live.State) >= judge.UnconfirmedEnd}
 }
 

@@ -703,14 +703,14 @@ func (l *snapshotLoader) restoreHistory(h *statev1.HistoryRecord) error {
 // restoreStep converts a step from its form in a snapshot. t is its transition, which equal steps may share.
 func restoreStep(r *statev1.StepRecord, t *model.Transition) judge.Step {
 	return judge.Step{
-		T: t, Time: r.GetTime(), StepInput: judge.StepInput{EventTime: r.GetEventTime(), Data: rules.Data(r.GetData()), Stamp: provenance.Stamp(r.GetStamp())},
+		T: t, Time: r.GetTime(), StepPayload: judge.StepPayload{EventTime: r.GetEventTime(), Data: rules.Data(r.GetData()), Stamp: provenance.Stamp(r.GetStamp())},
 		Verdict: r.GetVerdict(), Judgement: r.GetJudgement(), Origin: r.GetOrigin(), TimedOut: r.GetTimedOut(),
 		Findings: judge.FindingsOf(r.GetFindings()), Kind: judge.StepKind(r.GetKind()),
 		OrderEvidence: judge.OrderEvidence{
 			Extra:    r.GetRare(),
 			Source:   r.GetSource(),
 			Database: uint16(r.GetDatabase()),
-			Flags:    judge.OrderFlags(r.GetEvidence()),
+			Flags:    judge.OrderEvidenceFlags(r.GetEvidence()),
 		},
 		RankOffset: int16(r.GetShift()),
 	}

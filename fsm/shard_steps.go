@@ -105,7 +105,7 @@ func (s *Shard) takeStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, re
 // recognised, causes says which of the step's causes have arrived, and arrived is the time at which the shard first got the step.
 func newStepRequest(c *statev1.Step, body requests.Body, causes causeStatus, arrived int64) judge.StepRequest {
 	return judge.StepRequest{
-		ID: c.GetRequestId(), RequestKind: requests.Step, Hash: body.Hash, StepInput: judge.InputOf(c),
+		ID: c.GetRequestId(), RequestKind: requests.Step, Hash: body.Hash, StepPayload: judge.PayloadOf(c),
 		Cause: causes.latest, Causes: causes.arrived, MissingCauses: causes.missing,
 		Arrived: arrived, QuietUntil: c.GetQuietUntil(), Sourced: c.GetObservation().GetPosition() != nil,
 		FromLog: judge.FromLog(c),
@@ -178,7 +178,7 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 	}
 	next := s.recordForNewInstance(key, rec, version, rules.DataOf(c.GetMeta()), c.GetEventClock())
 	next.Live.InitRequest, next.Live.InitHash = c.GetRequestId(), body.Hash
-	req := judge.StepRequest{ID: c.GetRequestId(), RequestKind: requests.Init, Hash: body.Hash, StepInput: inputOfInit(c), Arrived: s.machine.Now}
+	req := judge.StepRequest{ID: c.GetRequestId(), RequestKind: requests.Init, Hash: body.Hash, StepPayload: payloadOfInit(c), Arrived: s.machine.Now}
 	req.SetFlag(judge.Movable|judge.NewestSoFar, s.judge.ReordersSteps(version, next.Live))
 	if s.judge.UsesOrderEvidence(version) && !c.GetEventClock() {
 		req.SetClockUncertainty(c.GetDoubtMillis())
@@ -200,8 +200,8 @@ func (s *Shard) applyLateInit(rec *judge.InstanceRecord, c *statev1.InitInstance
 		return res, false
 	}
 	t := model.Init(cmp.Or(c.GetInitialState(), version.Definition.GetInitialState()))
-	req := judge.StepRequest{ID: c.GetRequestId(), RequestKind: requests.Init, Hash: hash, StepInput: inputOfInit(c), Arrived: s.machine.Now}
-	revision := s.judge.ReviseBeginning(rec, version, judge.Step{T: &t, Time: s.machine.Now, StepInput: req.StepInput}, rules.DataOf(c.GetMeta()))
+	req := judge.StepRequest{ID: c.GetRequestId(), RequestKind: requests.Init, Hash: hash, StepPayload: payloadOfInit(c), Arrived: s.machine.Now}
+	revision := s.judge.ReviseBeginning(rec, version, judge.Step{T: &t, Time: s.machine.Now, StepPayload: req.StepPayload}, rules.DataOf(c.GetMeta()))
 	if revision == nil {
 		return res, false
 	}
@@ -209,9 +209,9 @@ func (s *Shard) applyLateInit(rec *judge.InstanceRecord, c *statev1.InitInstance
 	return pipeline.finish(stepInRevision(revision, 1), &req), true
 }
 
-// inputOfInit returns what the first step of an instance keeps of its command: the event time and the sender.
-func inputOfInit(c *statev1.InitInstance) judge.StepInput {
-	return judge.StepInput{EventTime: c.GetEventTime(), Stamp: provenance.Stamp(c.GetStamp())}
+// payloadOfInit returns what the first step of an instance keeps of its command: the event time and the sender.
+func payloadOfInit(c *statev1.InitInstance) judge.StepPayload {
+	return judge.StepPayload{EventTime: c.GetEventTime(), Stamp: provenance.Stamp(c.GetStamp())}
 }
 
 // versionWithModel returns the version of a specification for a new instance whose first step is to be judged. It returns an error if the

@@ -90,17 +90,17 @@ func (p *stepPipeline) take(req *judge.StepRequest) Result {
 
 // finish runs the last stages of the pipeline for a request that was judged without looking for its insertion point, such as a beginning:
 // it revises the verdicts of the other steps, stores the record and responds.
-func (p *stepPipeline) finish(judged insertionResult, req *judge.StepRequest) Result {
+func (p *stepPipeline) finish(judged stepInsertionResult, req *judge.StepRequest) Result {
 	withdrawn := p.reviseOthers(&judged)
 	return p.acknowledge(&judged, withdrawn, req)
 }
 
-// insertionResult is the result of judging a request at one insertion point in the history of its instance. It is one of four: a step (seq
+// stepInsertionResult is the result of judging a request at one insertion point in the history of its instance. It is one of four: a step (seq
 // is set), no step (only effect says why), a refusal (refused is set), or nothing yet (needsInsertionPoint is set).
 //
 // For example, a pay in order gives its new seq, and a late pay gives its seq and a revision. A source's record that only repeats the state
 // of its instance gives seq 0 and judge.EffectUnchanged.
-type insertionResult struct {
+type stepInsertionResult struct {
 	// needsInsertionPoint is set if the step could not go to the point in the history that was tried, so that the pipeline must try
 	// another.
 	needsInsertionPoint bool
@@ -127,22 +127,24 @@ type insertionResult struct {
 }
 
 // refusedStep returns the result for a request that is refused with err.
-func refusedStep(err *Error) insertionResult { return insertionResult{refused: err} }
+func refusedStep(err *Error) stepInsertionResult { return stepInsertionResult{refused: err} }
 
 // notInserted returns the result for a step that could not go to the insertion point that was tried, and needs another.
-func notInserted() insertionResult { return insertionResult{needsInsertionPoint: true} }
+func notInserted() stepInsertionResult { return stepInsertionResult{needsInsertionPoint: true} }
 
 // noStep returns the result for a request that adds no step to the history, and has the given effect instead.
-func noStep(effect judge.ObservationEffect) insertionResult { return insertionResult{effect: effect} }
+func noStep(effect judge.ObservationEffect) stepInsertionResult {
+	return stepInsertionResult{effect: effect}
+}
 
 // stepInRevision returns the result for a request that a replay has judged as the step seq. The revision is yet to be committed.
-func stepInRevision(revision *judge.HistoryRevision, seq uint64) insertionResult {
-	return insertionResult{revision: revision, seq: seq}
+func stepInRevision(revision *judge.HistoryRevision, seq uint64) stepInsertionResult {
+	return stepInsertionResult{revision: revision, seq: seq}
 }
 
 // judgeAt judges a request at one insertion point in the history, such as its end, or before the steps that happened later. It works on a
 // copy of req, so that the caller can try another point with the request's order evidence unchanged.
-func (p *stepPipeline) judgeAt(at insertionPoint, req judge.StepRequest) insertionResult {
+func (p *stepPipeline) judgeAt(at insertionPoint, req judge.StepRequest) stepInsertionResult {
 	req.OrderEvidence = at.evidence
 	if at.byTime {
 		p.judge.ArrivalDelays.ObserveStep(p.version.Key, req.EventTime, p.entry.Now)
@@ -166,7 +168,7 @@ func (p *stepPipeline) judgeAt(at insertionPoint, req judge.StepRequest) inserti
 }
 
 // judgePlainAtEnd judges a plain step after all others. If the step names no state, the specification decides where the action leads.
-func (p *stepPipeline) judgePlainAtEnd(req *judge.StepRequest) insertionResult {
+func (p *stepPipeline) judgePlainAtEnd(req *judge.StepRequest) stepInsertionResult {
 	t := model.Transition{From: p.in.State, Action: p.cmd.GetAction(), To: p.cmd.GetToState()}
 	if t.To == "" {
 		var err *Error
@@ -179,7 +181,7 @@ func (p *stepPipeline) judgePlainAtEnd(req *judge.StepRequest) insertionResult {
 
 // judgeLast judges the transition t, and adds its step to the end of the history. The caller stores the record. If it refuses the step, it
 // has not changed the record.
-func (p *stepPipeline) judgeLast(t model.Transition, req *judge.StepRequest) (judged insertionResult) {
+func (p *stepPipeline) judgeLast(t model.Transition, req *judge.StepRequest) (judged stepInsertionResult) {
 	in := p.in
 	// If the instance is overdue, or is spared a fault only by an unproved order, the new step may change which order is best: it may meet
 	// a deadline for which steps were ranked against their times, or which no other order could meet.
@@ -197,7 +199,7 @@ func (p *stepPipeline) judgeLast(t model.Transition, req *judge.StepRequest) (ju
 
 // judgeObservedAtEnd derives what an observation means after all steps of its instance, and judges that: no step, one step, or an implied
 // step and the step itself.
-func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) insertionResult {
+func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) stepInsertionResult {
 	rec, version, c, o := p.rec, p.version, p.cmd, p.cmd.GetObservation()
 	steps, err := p.judge.PlanSteps(make([]judge.StepFromObservation, 0, 2), rec.Key, p.judge.VersionForRequest(version, p.in, req), p.in.State, c)
 	if err != nil {
@@ -230,11 +232,11 @@ func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) insertionResul
 // judgePlanned adds the steps that one observation means, such as an implied step and the observed one, to the end of the history. The last
 // of them gets the data and the request id, and the result is about it. The others are stored at once. A backfill is applied after the
 // first step. The parameter steps must not be empty.
-func (p *stepPipeline) judgePlanned(steps []judge.StepFromObservation, req judge.StepRequest) insertionResult {
+func (p *stepPipeline) judgePlanned(steps []judge.StepFromObservation, req judge.StepRequest) stepInsertionResult {
 	evidence := req.OrderEvidence
 	for _, st := range steps[:len(steps)-1] {
 		p.shard.storeStep(p.rec, p.version, st.T, judge.StepRequest{
-			RequestKind: req.RequestKind, StepKind: st.Kind, Admitted: true, StepInput: req.WithoutData(),
+			RequestKind: req.RequestKind, StepKind: st.Kind, Admitted: true, StepPayload: req.WithoutData(),
 			Arrived: req.Arrived, Adoption: st.Adoption, Sourced: req.Sourced, FromLog: req.FromLog,
 			Backfill: req.Backfill, OrderEvidence: evidence.ForPlannedStep(st, false), HasImpliedStep: req.HasImpliedStep,
 		})
@@ -249,7 +251,7 @@ func (p *stepPipeline) judgePlanned(steps []judge.StepFromObservation, req judge
 // judgeWithRows judges an observation that has a backfill, a row key (by which a database row counts only once) or links to other
 // instances, and records these in the instance. The parameter steps has the steps that the observation means at the end of the history, if
 // any. novelty says whether the instance has had the row key before.
-func (p *stepPipeline) judgeWithRows(steps []judge.StepFromObservation, novelty rows.Novelty, req *judge.StepRequest) (judged insertionResult) {
+func (p *stepPipeline) judgeWithRows(steps []judge.StepFromObservation, novelty rows.Novelty, req *judge.StepRequest) (judged stepInsertionResult) {
 	rec, in, version, o := p.rec, p.in, p.version, p.cmd.GetObservation()
 	var found []*typesv1.Finding
 	if len(steps) > 0 && o.GetMode() == statev1.Observation_MODE_RESYNC {
@@ -268,7 +270,7 @@ func (p *stepPipeline) judgeWithRows(steps []judge.StepFromObservation, novelty 
 	default:
 		in.Rows.Link(o.GetLinks())
 		p.shard.storeRecord(rec)
-		judged = insertionResult{effect: judge.EffectUnchanged, backfillFindings: found}
+		judged = stepInsertionResult{effect: judge.EffectUnchanged, backfillFindings: found}
 	}
 	judged.rowsRecorded = true
 	return judged
@@ -276,7 +278,7 @@ func (p *stepPipeline) judgeWithRows(steps []judge.StepFromObservation, novelty 
 
 // dropMaybeRepeated drops a step that is to count only once for its database row, if the shard cannot tell whether the instance has had
 // that row already. The step counts as not checked, and the totals that rules keep for its action become unknown.
-func (p *stepPipeline) dropMaybeRepeated() insertionResult {
+func (p *stepPipeline) dropMaybeRepeated() stepInsertionResult {
 	in, action := p.in, p.cmd.GetAction()
 	in.Rows.RecordDropped(action)
 	if p.entry.Level < feature.Bounds {
@@ -293,7 +295,7 @@ func (p *stepPipeline) dropMaybeRepeated() insertionResult {
 // reviseOthers updates the verdicts of the steps that were judged before a new one. It commits the revision of a late step, or else looks
 // for a better order if the instance has findings or an unproved order. It returns the sequence numbers of the steps of which it has
 // withdrawn a finding.
-func (p *stepPipeline) reviseOthers(judged *insertionResult) (withdrawn []uint64) {
+func (p *stepPipeline) reviseOthers(judged *stepInsertionResult) (withdrawn []uint64) {
 	switch {
 	case judged.revision != nil:
 		withdrawn = p.judge.CommitRevision(p.rec, judged.revision)
@@ -306,7 +308,7 @@ func (p *stepPipeline) reviseOthers(judged *insertionResult) (withdrawn []uint64
 
 // acknowledge is the last stage of the pipeline: it stores what a judged request has changed, remembers the request for a retry, and
 // returns the response. withdrawn has the sequence numbers of the steps of which the request has withdrawn a finding.
-func (p *stepPipeline) acknowledge(judged *insertionResult, withdrawn []uint64, req *judge.StepRequest) (res Result) {
+func (p *stepPipeline) acknowledge(judged *stepInsertionResult, withdrawn []uint64, req *judge.StepRequest) (res Result) {
 	switch {
 	case judged.refused != nil:
 		return Result{Err: judged.refused}
@@ -325,7 +327,7 @@ func (p *stepPipeline) acknowledge(judged *insertionResult, withdrawn []uint64, 
 }
 
 // acknowledgeStep adds a request that has become a step to the request window, stores the record, and returns the response.
-func (p *stepPipeline) acknowledgeStep(judged *insertionResult, withdrawn []uint64, req *judge.StepRequest) Result {
+func (p *stepPipeline) acknowledgeStep(judged *stepInsertionResult, withdrawn []uint64, req *judge.StepRequest) Result {
 	rec, in, seq := p.rec, p.in, judged.seq
 	st, afterForbidden := in.History.At(seq), judged.afterForbidden
 	if judged.revision != nil || len(withdrawn) > 0 {

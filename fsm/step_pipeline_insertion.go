@@ -37,7 +37,7 @@ type insertionPoint struct {
 	precedesFault bool
 	// untimed says, for a step from a source, whether programs have sent steps without an event time between the time at which it happened
 	// and its arrival. Its order with these steps is unknown.
-	untimed untimedStepConflict
+	untimed overtakenByUntimedStep
 	// overtaken describes the stored steps that are replayed with the new one, as a rule those that happened later. nearerSavedState is
 	// nil, or a later saved state at which a shorter replay may begin if the first fails. Only a step that was missing has one.
 	overtaken        judge.OvertakenSteps
@@ -122,7 +122,7 @@ func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *judge.StepReq
 		return at
 	}
 	in, version := p.in, p.version
-	next := judge.Step{Time: p.entry.Now, StepInput: req.StepInput, OrderEvidence: at.evidence}
+	next := judge.Step{Time: p.entry.Now, StepPayload: req.StepPayload, OrderEvidence: at.evidence}
 	when := next.TimelineStep(in.Seq+1, version.TimeSettings.Tolerance)
 	at.overtaken = in.StepsOvertakenBy(&when, req, version.TimeSettings.Tolerance, p.shard.mayFollowAdoption(p.rec, version, p.cmd, req), p.entry.Level)
 	at.evidence.SetFlag(judge.NewestSoFar, at.overtaken.IsNewest)
@@ -190,15 +190,15 @@ func (p *stepPipeline) mayPrecedeFault(next *judge.Step) bool {
 	return false
 }
 
-// untimedStepConflict says whether a source's record has an unknown order with a step that a program has sent without an event time.
+// overtakenByUntimedStep says whether a source's record has an unknown order with a step that a program has sent without an event time.
 // overtaken is set if such a step arrived after the record's event had happened, and before the record arrived. beyondTolerance is set if
 // it arrived longer after that event than clocks may differ.
-type untimedStepConflict struct{ overtaken, beyondTolerance bool }
+type overtakenByUntimedStep struct{ overtaken, beyondTolerance bool }
 
 // compareWithUntimed is for an instance that gets both records from a source, and steps without an event time from programs. It compares a
 // new request of either kind with the stored steps of the other. It returns the stored step of the same event, if any, and for a source's
 // record, whether steps without an event time have arrived since the record's event. Both results are zero for any other request.
-func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEventStep, by untimedStepConflict) {
+func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEventStep, by overtakenByUntimedStep) {
 	rec, in, version := p.rec, p.in, p.version
 	ofService := !req.Sourced && req.EventTime == 0 && rec.Positions != nil
 	ofRecord := req.Sourced && req.EventTime != 0 && rec.SharedWithService()
@@ -225,7 +225,7 @@ func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEve
 // scanUntimedSteps compares a new step from a source, the parameter next, with the stored steps that have no event time and may have
 // happened after it. It returns the sequence number of the one that tells of the same event, or 0, and whether any of them arrived after
 // the new step had happened, so that their order is unknown.
-func (p *stepPipeline) scanUntimedSteps(next *judge.Step) (sameEvent uint64, by untimedStepConflict) {
+func (p *stepPipeline) scanUntimedSteps(next *judge.Step) (sameEvent uint64, by overtakenByUntimedStep) {
 	in, version := p.in, p.version
 	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
 		st := *in.History.At(seq)
@@ -413,7 +413,7 @@ func (p *stepPipeline) gatherEvidence(req *judge.StepRequest) judge.OrderEvidenc
 	if !e.HasFlag(judge.Movable) || p.omits.misdating {
 		return e
 	}
-	dated := judge.StepRequest{StepInput: req.StepInput, Arrived: req.Arrived, OrderEvidence: e}
+	dated := judge.StepRequest{StepPayload: req.StepPayload, Arrived: req.Arrived, OrderEvidence: e}
 	dated.FlagIfMisdated(p.version, p.in)
 	return dated.OrderEvidence
 }

@@ -14,7 +14,7 @@ import (
 
 // judgeBefore judges a late step before the steps that happened after it, in a draft of its instance. The result has the revision, or asks
 // for another insertion point if no replay is possible.
-func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) insertionResult {
+func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) stepInsertionResult {
 	if !at.mayReplay {
 		return notInserted()
 	}
@@ -51,10 +51,10 @@ func (p *stepPipeline) claimsBeginning(req *judge.StepRequest) bool {
 // judgeAsBeginning judges an existing instance again, with a source's record as its beginning. If the record also means a step after the
 // beginning, the revision is committed at once, and the result asks for an insertion point for that step. It also asks for one if the
 // record cannot be the beginning of this instance.
-func (p *stepPipeline) judgeAsBeginning(req *judge.StepRequest) insertionResult {
+func (p *stepPipeline) judgeAsBeginning(req *judge.StepRequest) stepInsertionResult {
 	o := p.cmd.GetObservation()
 	first, continues := p.judge.VersionForRequest(p.version, p.in, req).FirstStepFor(p.cmd, "")
-	begin := judge.Step{T: &first.T, Time: p.entry.Now, StepInput: req.WithoutData(), OrderEvidence: req.OrderEvidence}
+	begin := judge.Step{T: &first.T, Time: p.entry.Now, StepPayload: req.WithoutData(), OrderEvidence: req.OrderEvidence}
 	begin.SetFlag(judge.GuessedBeginning, o.GetMode() == statev1.Observation_MODE_ADOPT)
 	if !continues {
 		begin.Data = req.Data
@@ -112,7 +112,7 @@ func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepReque
 
 // judgeAsSameEvent merges a request with the stored step of the same event, in a draft of their instance, and judges the merged step. If
 // the replay fails, the result asks for another insertion point.
-func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *judge.StepRequest) insertionResult {
+func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *judge.StepRequest) stepInsertionResult {
 	in, seq := p.in, at.sameEvent.seq
 	next := p.judge.RequestedStep(p.version, in, p.cmd, req)
 	draft := in.DraftWithout(at.missingStep)
@@ -139,7 +139,7 @@ func (p *stepPipeline) countIfDataDiffers(sameEvent sameEventStep) {
 // judgeBesideSameEvent deals with a request whose same-event step cannot be judged again. It flags the stored step as reported twice, and
 // adds no second step. If the request names an action that the stored step does not vouch for, that action stays unjudged, so the request
 // counts as a dropped step that is not checked.
-func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRequest) insertionResult {
+func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRequest) stepInsertionResult {
 	p.countIfDataDiffers(at.sameEvent)
 	st, action := *p.in.History.At(at.sameEvent.seq), p.cmd.GetAction()
 	st.Flags |= judge.ReportedTwice | judge.MixedReporters
@@ -160,7 +160,7 @@ func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRe
 
 // judgeUninserted deals with a late step that no replay can put at its rank. It drops the step, or prepares the instance for taking it at
 // the end of the history: the result then asks for another insertion point. If the instance lists the step as missing, it goes on doing so.
-func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest) insertionResult {
+func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest) stepInsertionResult {
 	judged := p.dropOrExcuse(req, at.withinTolerance)
 	if at.missingStep != nil {
 		p.keepMissingStep(at.missingStep)
@@ -171,7 +171,7 @@ func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest
 // dropOrExcuse drops a late step that cannot get its rank and would do harm at the end of the history. Otherwise it withdraws the broken
 // rules that the step could explain, and asks for another insertion point, which will be the end. withinTolerance is set if the step is
 // late by no more than the senders' clocks may differ.
-func (p *stepPipeline) dropOrExcuse(req *judge.StepRequest, withinTolerance bool) insertionResult {
+func (p *stepPipeline) dropOrExcuse(req *judge.StepRequest, withinTolerance bool) stepInsertionResult {
 	rec, version, c := p.rec, p.version, p.cmd
 	// The late record only names the state that the instance had at the time. At the end of the history it would pass for a step back to
 	// that state.
@@ -227,7 +227,7 @@ func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *judge.StepRequest)
 }
 
 // dropLate drops a step that cannot get its rank. It counts the step as not checked, and records it as a missing step of the instance.
-func (p *stepPipeline) dropLate(req *judge.StepRequest) insertionResult {
+func (p *stepPipeline) dropLate(req *judge.StepRequest) stepInsertionResult {
 	if p.omits.missingSteps {
 		p.legacyDropStep(req)
 	} else {

@@ -71,7 +71,7 @@ type Catalog struct {
 	// changed.
 	erasures []*statev1.PendingErasure
 	placementState
-	backupState
+	lastBackupAndRestore
 	shardSplitState
 }
 

@@ -261,17 +261,17 @@ func (c *Catalog) Joint(key machine.SpecKey, t model.Transition) *typesv1.JointJ
 	return nil
 }
 
-// deviationQueueEntry is one deviation of a model in the queue from which the catalog's leader takes them for the joint judgement. The
+// deviationByArrival is one deviation of a model in the queue from which the catalog's leader takes them for the joint judgement. The
 // queue has the order in which the catalog received them.
-type deviationQueueEntry struct {
+type deviationByArrival struct {
 	// order is the position of the deviation among those of its model, in the order in which they reached the catalog, from 1.
 	order      uint64
 	transition model.Transition
 }
 
 // newArrivals returns an empty queue for the deviations of a model, sorted by the order in which they reach the catalog.
-func newArrivals() sorted.Tree[deviationQueueEntry] {
-	return machine.NewTree(func(a, b deviationQueueEntry) bool { return a.order < b.order })
+func newArrivals() sorted.Tree[deviationByArrival] {
+	return machine.NewTree(func(a, b deviationByArrival) bool { return a.order < b.order })
 }
 
 // addDeviation adds a deviation that the model does not list yet, and puts it at the end of the queue for the joint judgement.
@@ -279,14 +279,14 @@ func (m *specVersionModel) addDeviation(d *machine.DeviationStats) {
 	m.lastOrder++
 	d.Order = m.lastOrder
 	m.deviations.Set(d)
-	m.arrivals.Set(deviationQueueEntry{d.Order, d.T})
+	m.arrivals.Set(deviationByArrival{d.Order, d.T})
 }
 
 // removeDeviation removes the deviation with the transition t from those that the model lists, and reports whether there was one.
 func (m *specVersionModel) removeDeviation(t model.Transition) bool {
 	d, ok := m.deviations.Delete(&machine.DeviationStats{T: t})
 	if ok {
-		m.arrivals.Delete(deviationQueueEntry{order: d.Order})
+		m.arrivals.Delete(deviationByArrival{order: d.Order})
 	}
 	return ok
 }
@@ -295,7 +295,7 @@ func (m *specVersionModel) removeDeviation(t model.Transition) bool {
 // in that order, and the parameter through is the number of the last one that was judged.
 func (m *specVersionModel) unjudged(through uint64, limit int) []model.Transition {
 	var list []model.Transition
-	m.arrivals.Ascend(deviationQueueEntry{order: through + 1}, func(a deviationQueueEntry) bool {
+	m.arrivals.Ascend(deviationByArrival{order: through + 1}, func(a deviationByArrival) bool {
 		if len(list) < limit {
 			list = append(list, a.transition)
 		}

@@ -40,7 +40,7 @@ type specVersionModel struct {
 	deviations sorted.Tree[*machine.DeviationStats]
 	// arrivals lists the model's deviations in the order in which they reached the catalog, in which they are judged together. It is
 	// derived from the deviations, which are numbered in that order. lastOrder is the last number that was given.
-	arrivals  sorted.Tree[deviationQueueEntry]
+	arrivals  sorted.Tree[deviationByArrival]
 	lastOrder uint64
 	// joint says how far the catalog's leader has judged the deviations together. It is outdated once the model has changed, so read it
 	// with the method currentJoint, which allows for that.

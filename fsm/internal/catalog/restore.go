@@ -12,8 +12,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// backupState is the part of the catalog that records the last backup of the cluster, and the newest restore of a backup into it.
-type backupState struct {
+// lastBackupAndRestore is the part of the catalog that records the last backup of the cluster, and the newest restore of a backup into it.
+type lastBackupAndRestore struct {
 	// restore describes the newest restore of a backup into this cluster, and backup the last backup that was taken of it. Both are
 	// replaced, never changed, and nil if there was none.
 	restore *statev1.Restore
@@ -21,7 +21,7 @@ type backupState struct {
 }
 
 // loadingBackup reports whether a restore has begun and not ended, so that the cluster has only a part of a backup.
-func (b *backupState) loadingBackup() bool {
+func (b *lastBackupAndRestore) loadingBackup() bool {
 	return b.restore.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING
 }
 

@@ -203,7 +203,7 @@ func (c *Catalog) Restore(r io.Reader) error {
 	c.specs, c.models, c.decisions, c.watermarks, c.memos =
 		next.catalog.specs, next.catalog.models, next.catalog.decisions, next.catalog.watermarks, next.catalog.memos
 	c.holders, c.changes, c.holdersChanged = next.catalog.holders, next.catalog.changes, next.catalog.machine.Index
-	c.placementState, c.backupState, c.notes = next.catalog.placementState, next.catalog.backupState, next.catalog.notes
+	c.placementState, c.lastBackupAndRestore, c.notes = next.catalog.placementState, next.catalog.lastBackupAndRestore, next.catalog.notes
 	c.machine.LastErasure, c.erasures, c.shardSplitState = next.catalog.machine.LastErasure, next.catalog.erasures, next.catalog.shardSplitState
 	return nil
 }
@@ -270,7 +270,7 @@ func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 		l.catalog.machine.LastErasure = machine.ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		l.catalog.placementPaused, l.catalog.deadAfter = h.GetPlacementPaused(), time.Duration(h.GetDeadAfterNanos())
 		l.catalog.shardSplitState = shardSplitState{h.GetWantedShards(), h.GetSplits(), h.GetSplitting()}
-		l.catalog.backupState = backupState{h.GetRestore(), h.GetLastBackup()}
+		l.catalog.lastBackupAndRestore = lastBackupAndRestore{h.GetRestore(), h.GetLastBackup()}
 		if l.catalog.clusterID != "" {
 			var ok bool
 			if l.catalog.shardOf, ok = expandSlotRanges(h.GetSlots(), l.catalog.shards); !ok {
@@ -333,7 +333,7 @@ func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 			return nil
 		}
 		l.model.deviations.Set(d)
-		l.model.arrivals.Set(deviationQueueEntry{d.Order, d.T})
+		l.model.arrivals.Set(deviationByArrival{d.Order, d.T})
 	case *statev1.Record_Report:
 		l.catalog.reports.Restore(kind.Report)
 	case *statev1.Record_Token:

@@ -43,7 +43,7 @@ func (x FaultExcuser) judgeAfterMissingSteps(t model.Transition, req *StepReques
 	if seq == 0 {
 		seq = x.In.Seq + 1
 	}
-	next := Step{T: &t, Time: x.Judge.Entry.Now, StepInput: req.StepInput, OrderEvidence: req.OrderEvidence, Kind: req.StepKind}
+	next := Step{T: &t, Time: x.Judge.Entry.Now, StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence, Kind: req.StepKind}
 	c = x.crossMissingSteps(seq, &next, x.EarliestTimeAfter(x.In.Latest()))
 	if !c.Explains() {
 		return c, r
@@ -546,7 +546,7 @@ func (b *missingStepsForRules) Earlier(limit int) iter.Seq[*rules.Step] {
 		}
 		for n := 0; n < limit && in.History.Has(seq); seq, n = in.History.Before(seq), n+1 {
 			kept := in.History.At(seq)
-			st := b.excuser.Judge.baseRuleStep(b.excuser.Version, in, seq, &StepRequest{StepInput: kept.StepInput, Arrived: kept.arrived()})
+			st := b.excuser.Judge.baseRuleStep(b.excuser.Version, in, seq, &StepRequest{StepPayload: kept.StepPayload, Arrived: kept.arrived()})
 			st.Unranked = st.Unranked || seq <= in.Migrated
 			if !yield(&st) {
 				return

@@ -125,7 +125,7 @@ func (x FaultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result)
 	if stored := in.storedFinding(missed); stored != nil && !stored.Withdrawn {
 		return false
 	}
-	if r := x.Judge.replaying; r != nil && slices.ContainsFunc(r.requests, func(e requestSeqs) bool { return e.seq == f.Seq }) {
+	if r := x.Judge.replaying; r != nil && slices.ContainsFunc(r.requests, func(e ownAndImpliedSeq) bool { return e.seq == f.Seq }) {
 		return false
 	}
 	if in.History.Has(f.Seq) {
@@ -161,7 +161,7 @@ func (x FaultExcuser) excusesDeadlineBySkew(f *typesv1.Finding) bool {
 // excusesTimeoutBySkew makes a possible deviation of the transition timeout that ran out at the time due, if the step of req, which is
 // about to be added, misses that time by no more than the senders' clocks may differ. It reports whether it did so.
 func (x FaultExcuser) excusesTimeoutBySkew(req *StepRequest, due int64) bool {
-	inTime := x.mayBeInTime(&Step{StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}, x.In.Latest(), due)
+	inTime := x.mayBeInTime(&Step{StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence}, x.In.Latest(), due)
 	if inTime {
 		x.addSkewDeviation(possible.OfTimeout(x.In.State, x.In.Latest()))
 	}

@@ -141,7 +141,7 @@ func (x FaultExcuser) UncheckPassedRules(rec *InstanceRecord, m *statev1.Missing
 			continue
 		}
 		version := x.withVersionOfStep(w.versions, seq).Version
-		st := x.Judge.RuleStep(version, in, seq, &StepRequest{StepInput: kept.StepInput, Arrived: kept.arrived()})
+		st := x.Judge.RuleStep(version, in, seq, &StepRequest{StepPayload: kept.StepPayload, Arrived: kept.arrived()})
 		for _, rule := range version.RuleSet.AffectedByMissing(&st, kept.Findings.List(), m) {
 			i := x.Version.RuleSet.Index(rule)
 			if i < 0 { // a migration has removed the rule, so only the history can keep this

@@ -275,8 +275,8 @@ func (in *Instance) firstWithMeetableDeadline() uint64 {
 }
 
 // requestsAfter returns the requests that a replay from the saved state base has to judge, sorted by the ranks of their steps.
-func (in *Instance) requestsAfter(base *statev1.SavedState, level uint32) []requestSeqs {
-	requests := make([]requestSeqs, in.Seq-base.Seq)
+func (in *Instance) requestsAfter(base *statev1.SavedState, level uint32) []ownAndImpliedSeq {
+	requests := make([]ownAndImpliedSeq, in.Seq-base.Seq)
 	for seq := range in.stepsAfter(base) {
 		requests[in.History.Rank(seq)-base.Seq-1].seq = seq
 	}
@@ -287,7 +287,7 @@ func (in *Instance) requestsAfter(base *statev1.SavedState, level uint32) []requ
 			implied = e.seq
 			continue
 		}
-		list = append(list, requestSeqs{e.seq, implied})
+		list = append(list, ownAndImpliedSeq{e.seq, implied})
 		implied = 0
 	}
 	return list
@@ -345,7 +345,7 @@ func (in *Instance) setAside(seq, rank uint64, st Step) {
 		t = model.Transition{From: in.State, Action: t.Action, To: in.State}
 	}
 	in.History.Set(seq, Step{
-		T: &t, Time: st.Time, StepInput: st.StepInput, OrderEvidence: st.OrderEvidence,
+		T: &t, Time: st.Time, StepPayload: st.StepPayload, OrderEvidence: st.OrderEvidence,
 		RankOffset: int16(rank - seq), Kind: StepSetAside, Verdict: typesv1.Verdict_VERDICT_OK,
 	})
 }

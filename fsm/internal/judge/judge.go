@@ -170,7 +170,7 @@ func (j *Judge) VersionForRequest(version *SpecVersionState, in *Instance, req *
 	if version.Rollout == nil {
 		return version
 	}
-	return version.versionForNextStep(in, &Step{Time: j.Entry.Now, StepInput: req.StepInput, OrderEvidence: req.OrderEvidence})
+	return version.versionForNextStep(in, &Step{Time: j.Entry.Now, StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence})
 }
 
 // VersionForFirstStep returns the version of the specification that judges an observation which begins or adopts an instance. If the

@@ -44,11 +44,11 @@ type StepFromObservation struct {
 	Kind StepKind
 	// Adoption tells about the unseen earlier steps of an instance that this step adopts. It is nil for other steps, and below
 	// feature.Adoption.
-	Adoption *adoptionInfo
+	Adoption *stepsBeforeAdoption
 }
 
-// adoptionInfo is what is known about the steps that an instance took before its adoption, and that Spex has not seen.
-type adoptionInfo struct {
+// stepsBeforeAdoption is what is known about the steps that an instance took before its adoption, and that Spex has not seen.
+type stepsBeforeAdoption struct {
 	// backfillState is the state to which the unseen steps before the adoption have led: they all lie on the paths from the initial state
 	// to it.
 	backfillState string

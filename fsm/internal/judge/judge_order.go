@@ -193,7 +193,7 @@ func (j *Judge) FitsAtEnd(version *SpecVersionState, in *Instance, plan StepFrom
 func (j *Judge) RequestedStep(version *SpecVersionState, in *Instance, c *statev1.Step, req *StepRequest) Step {
 	t := j.requestedTransition(j.VersionForRequest(version, in, req), in.State, c)
 	t.From = c.GetObservation().GetFromState()
-	st := Step{T: &t, Time: j.Entry.Now, StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}
+	st := Step{T: &t, Time: j.Entry.Now, StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence}
 	st.SetFlag(NamedState, t.To != "")
 	if t.Action == "" {
 		st.Kind = StepInferred
@@ -314,7 +314,7 @@ func (j *Judge) planAgain(
 func (j *Judge) judgeAgain(rec *InstanceRecord, version *SpecVersionState, seq, rank uint64, stored *Step, plan StepFromObservation) {
 	in := rec.Live
 	req := StepRequest{
-		replayedSeq: seq, rankOffset: int16(rank - seq), StepKind: plan.Kind, Admitted: true, StepInput: stored.StepInput, OrderEvidence: stored.OrderEvidence,
+		replayedSeq: seq, rankOffset: int16(rank - seq), StepKind: plan.Kind, Admitted: true, StepPayload: stored.StepPayload, OrderEvidence: stored.OrderEvidence,
 		Arrived: stored.arrived(), Sourced: stored.HasFlag(FromSource), MissingCauses: stored.Extra.GetMissingCauses(), Causes: stored.Extra.GetCauses(),
 	}
 	req.Cause = in.History.LatestOf(req.Causes)

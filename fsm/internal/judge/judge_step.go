@@ -50,7 +50,7 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	if j.replaying != nil {
 		r = FaultExcuser{j, version, rec.Key, in}.excuseUndecided(r)
 	}
-	r.Time, r.StepInput, r.Kind, r.OrderEvidence, r.RankOffset = j.Entry.Now, req.StepInput, req.StepKind, req.OrderEvidence, req.rankOffset
+	r.Time, r.StepPayload, r.Kind, r.OrderEvidence, r.RankOffset = j.Entry.Now, req.StepPayload, req.StepKind, req.OrderEvidence, req.rankOffset
 
 	// Save the instance's state for later replays if that is due. Then check whether the step has come within the transition timeout.
 	if req.HasFlag(Movable) && req.replayedSeq == 0 && !req.HasImpliedStep {

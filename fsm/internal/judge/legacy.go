@@ -72,7 +72,7 @@ func (x FaultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps 
 // legacySaveIfDue saves a state from which later replays can begin, if one is due at this point of a replay, below feature.Overlap. It
 // saves none while a step that is still to be judged has arrived before a judged one. From feature.Reconsider on, it also waits for the
 // steps in postponed, which are ranked later than their times say.
-func (r *replayer) legacySaveIfDue(_ []requestSeqs, postponed []uint64) {
+func (r *replayer) legacySaveIfDue(_ []ownAndImpliedSeq, postponed []uint64) {
 	in := r.in
 	midway := r.judge.Entry.Level >= feature.Reconsider && in.hasUnrankedBefore(postponed, r.latestTime)
 	if r.rank == r.highestSeq && !midway && in.savingIsDue(r.rank, r.version.savedStateInterval()) {

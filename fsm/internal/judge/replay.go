@@ -45,9 +45,9 @@ type replayProgress struct {
 	hasAllCauses bool
 }
 
-// A requestSeqs has the sequence numbers of the steps that one request has stored in a history: the step that it asked for, and possibly an
+// A ownAndImpliedSeq has the sequence numbers of the steps that one request has stored in a history: the step that it asked for, and possibly an
 // implied step before that. The two move together when the order changes.
-type requestSeqs struct {
+type ownAndImpliedSeq struct {
 	// seq is the sequence number of the step that the request asked for, and impliedSeq that of the implied step before it, or 0.
 	seq, impliedSeq uint64
 }
@@ -59,7 +59,7 @@ const unranked = math.MaxInt16
 // newReplayer returns a replayer with a copy of the given instance (the parameter from), set back to the saved state base. requests has all
 // requests after that state, in the order in which to judge them. The instance's record rec supplies only its key, its version, and the
 // versions from which it was migrated.
-func newReplayer(j *Judge, rec *InstanceRecord, version *SpecVersionState, from *Instance, base *statev1.SavedState, requests []requestSeqs) *replayer {
+func newReplayer(j *Judge, rec *InstanceRecord, version *SpecVersionState, from *Instance, base *statev1.SavedState, requests []ownAndImpliedSeq) *replayer {
 	scratch, in := NewInstance()
 	scratch.Key, scratch.Spec, scratch.EarlierVersions = rec.Key, rec.Spec, rec.EarlierVersions
 	*in = *from
@@ -101,7 +101,7 @@ func (r *replayer) takeAll() {
 
 // take judges the request e as the next one of the replay. If the request needs an implied step in this order and has none, take adds one
 // to the history, and puts its sequence number into e.
-func (r *replayer) take(e *requestSeqs) {
+func (r *replayer) take(e *ownAndImpliedSeq) {
 	j, in, now := r.judge, r.in, r.judge.Entry.Now
 	j.replaying, r.judgingSeq = r.replayResult, e.seq
 	defer func() { j.replaying, j.Entry.Now = nil, now }()
@@ -121,7 +121,7 @@ func (r *replayer) take(e *requestSeqs) {
 		implied := Step{
 			T:             stored.T,
 			Time:          now,
-			StepInput:     stored.WithoutData(),
+			StepPayload:   stored.WithoutData(),
 			OrderEvidence: stored.ForPlannedStep(impliedPlan[0], false),
 			RankOffset:    unranked,
 		}
@@ -168,7 +168,7 @@ func (r *replayer) postponedSteps() (list []uint64) {
 // saveIfDue saves the state of the replayed instance, if it is time for another saved state. rest has the requests that are not judged yet,
 // and postponed the steps that are ranked later than their times say. While such a step is overtaken and still to come, saving is put off,
 // but not for ever: an instance with many races may always have one.
-func (r *replayer) saveIfDue(rest []requestSeqs, postponed []uint64) {
+func (r *replayer) saveIfDue(rest []ownAndImpliedSeq, postponed []uint64) {
 	in, apart := r.in, r.version.savedStateInterval()
 	if r.oftenLate && r.rank > apart && len(rest) <= denseSteps {
 		apart = minSavedApart
@@ -198,7 +198,7 @@ type replayResult struct {
 	// rec is a scratch record, whose live instance is the copy in which the replay has judged the steps. requests has the replayed
 	// requests, in the order of the replay.
 	rec      *InstanceRecord
-	requests []requestSeqs
+	requests []ownAndImpliedSeq
 	// refused is the error with which the replay has ended early, or nil. The transition of the step with the sequence number refusedSeq
 	// could not be derived at its new rank.
 	refused    *refusal.Error

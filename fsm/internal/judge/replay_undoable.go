@@ -18,7 +18,7 @@ type undoableReplay struct {
 	search *orderSearch
 	// order has the requests whose orders are tried out, sorted by version and time. Package reorder names a step by its index here. recent
 	// tells which of the instance's latest steps race; its list ends with these requests.
-	order  []requestSeqs
+	order  []ownAndImpliedSeq
 	recent *recentSteps
 	// timeOrderFaults has the faults of the order by version and time, which the search tries to avoid. Package reorder names a fault by
 	// its index here.
@@ -47,7 +47,7 @@ type undoFrame struct {
 	findings int
 	// request is the request that was judged, or nil if the frame is for the check of deadlines at the end of the history. steps has
 	// earlier copies of the steps that may have changed: the request's step, its implied step, and the latest step before them.
-	request *requestSeqs
+	request *ownAndImpliedSeq
 	steps   [3]Step
 }
 

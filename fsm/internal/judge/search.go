@@ -48,7 +48,7 @@ func (v *HistoryRevision) ChangesNothing() bool {
 // state that the instance had then.
 func (v *HistoryRevision) AddsNothing(seq uint64) bool {
 	h := &v.best.rec.Live.History
-	i := slices.IndexFunc(v.best.requests, func(e requestSeqs) bool { return e.seq == seq })
+	i := slices.IndexFunc(v.best.requests, func(e ownAndImpliedSeq) bool { return e.seq == seq })
 	return h.At(seq).Kind == StepSetAside && v.best.requests[i].impliedSeq == 0
 }
 
@@ -81,7 +81,7 @@ type orderSearch struct {
 	draft *Instance
 	// beginning has the first step of the instance if the search replays the whole history, and is empty otherwise. That step always stays
 	// first. requests has the other requests after the saved state, whose order may change. They are in the order of arrival.
-	beginning, requests []requestSeqs
+	beginning, requests []ownAndImpliedSeq
 	// steps has the order evidence of each request that may move, in the order of arrival. Each also has the flags (timeline.Choice) that
 	// say how the best order so far moves it away from the rank that its time gives it.
 	steps []timeline.Step
@@ -128,7 +128,7 @@ func newOrderSearch(j *Judge, rec *InstanceRecord, version *SpecVersionState, dr
 	}
 	o.missed = o.missedDeadlines()
 	o.requests = draft.requestsAfter(base, j.Entry.Level)
-	slices.SortFunc(o.requests, func(a, b requestSeqs) int { return draft.compareArrivals(a.seq, b.seq) })
+	slices.SortFunc(o.requests, func(a, b ownAndImpliedSeq) int { return draft.compareArrivals(a.seq, b.seq) })
 	if base == beforeFirstStep {
 		o.beginning, o.requests = o.requests[:1], o.requests[1:]
 	}
@@ -150,7 +150,7 @@ func newOrderSearch(j *Judge, rec *InstanceRecord, version *SpecVersionState, dr
 // from its time; they must agree with that order.
 func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replayResult {
 	o.replays++
-	requests := append(make([]requestSeqs, 0, len(o.requests)+1), o.beginning...)
+	requests := append(make([]ownAndImpliedSeq, 0, len(o.requests)+1), o.beginning...)
 	for _, i := range arranged {
 		requests = append(requests, o.requests[i])
 	}
@@ -163,7 +163,7 @@ func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replayResul
 // beginReplay returns a replayer that is ready to judge requests, in the given order, in a copy of the search's draft. steps supplies the
 // flags (timeline.Choice) that say how each step is moved away from its time. The copy forgets which faults of these steps earlier searches
 // left undecided, and gets those that this search has given up on.
-func (o *orderSearch) beginReplay(steps []timeline.Step, requests []requestSeqs) *replayer {
+func (o *orderSearch) beginReplay(steps []timeline.Step, requests []ownAndImpliedSeq) *replayer {
 	r := newReplayer(o.judge, o.rec, o.version, o.draft, o.base, requests)
 	for i := range steps {
 		st := r.in.History.At(steps[i].Seq)
@@ -194,7 +194,7 @@ func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
 // It leaves out the instance's beginning.
 func (o *orderSearch) arrangement(r *replayResult) (list []int) {
 	for _, e := range r.requests[len(o.beginning):] {
-		list = append(list, slices.IndexFunc(o.requests, func(own requestSeqs) bool { return own.seq == e.seq }))
+		list = append(list, slices.IndexFunc(o.requests, func(own ownAndImpliedSeq) bool { return own.seq == e.seq }))
 	}
 	return list
 }

@@ -95,7 +95,7 @@ func (s *openFaultFinder) appendFaults(list []faultKey, i int) []faultKey {
 			list = append(list, f)
 		}
 	}
-	for _, f := range s.version.faultsAt(&s.in.History, requestSeqs{st.when.Seq, st.impliedSeq}) {
+	for _, f := range s.version.faultsAt(&s.in.History, ownAndImpliedSeq{st.when.Seq, st.impliedSeq}) {
 		add(f)
 	}
 	for _, f := range st.Findings.List() {

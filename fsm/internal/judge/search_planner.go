@@ -243,7 +243,7 @@ func (a *orderSearchAttempt) conclude(c revisionTrigger, work int) *HistoryRevis
 
 // hadUndecided reports whether one of the steps that the attempt replays had a fault about which an earlier search gave up.
 func (a *orderSearchAttempt) hadUndecided() bool {
-	return slices.ContainsFunc(a.requests, func(e requestSeqs) bool { return len(a.draft.History.At(e.seq).Extra.GetUndecided()) > 0 })
+	return slices.ContainsFunc(a.requests, func(e ownAndImpliedSeq) bool { return len(a.draft.History.At(e.seq).Extra.GetUndecided()) > 0 })
 }
 
 // isUsable reports whether the attempt could judge all its steps, so that its replay did not end early at a refused one. a may be nil.

@@ -42,9 +42,9 @@ func (sv *SpecVersionState) MissingStepOf(in *Instance, c *statev1.Step, reason 
 		if afterUntimed || m.Version != nil { // event times do not tell which stored steps came before the missing one
 			m.Until = arrived
 		}
-		lost := Step{Time: arrived, StepInput: InputOf(c)}
+		lost := Step{Time: arrived, StepPayload: PayloadOf(c)}
 		if tolerance.sourcesApart {
-			lost.OrderEvidence = EvidenceOf(c, &StepRequest{StepInput: lost.StepInput, Arrived: arrived}, arrived)
+			lost.OrderEvidence = EvidenceOf(c, &StepRequest{StepPayload: lost.StepPayload, Arrived: arrived}, arrived)
 		}
 		for st := range in.stepsCloseTo(&lost, in.Seq, tolerance) {
 			m.From = min(m.From, st.Happened())
@@ -63,7 +63,7 @@ func NewMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.Miss
 	if c.GetRequestId() != "" {
 		m.Request = requests.HashOf(requests.Step, what, c.GetRequestId())
 	}
-	if f := InputOf(c).Stamp.Fields(); f.Replica != "" {
+	if f := PayloadOf(c).Stamp.Fields(); f.Replica != "" {
 		m.Process = requests.HashOf(requests.Step, f.Service, f.Replica, f.Process)
 	}
 	if c.Version != nil {

@@ -24,11 +24,11 @@ func (sv *SpecVersionState) FirstStepFor(c *statev1.Step, ended string) (first S
 	case o.GetMode() != statev1.Observation_MODE_ADOPT || initial == "":
 		first, continues = sv.FirstStepAsObserved(c)
 		if first.Kind == StepAdopted {
-			first.Adoption = &adoptionInfo{backfillState: first.T.To}
+			first.Adoption = &stepsBeforeAdoption{backfillState: first.T.To}
 		}
 		return first, continues
 	case ended != "":
-		return StepFromObservation{model.Init(ended), StepAdopted, &adoptionInfo{backfillState: ended}}, true
+		return StepFromObservation{model.Init(ended), StepAdopted, &stepsBeforeAdoption{backfillState: ended}}, true
 	}
 	b := sv.beginnings().Of(lookup.FirstRecord{
 		From: cmp.Or(o.GetFromState(), o.GetReading().GetEarlierState()), Action: c.GetAction(), To: c.GetToState(), Existed: o.GetReading().GetExisted(),
@@ -36,7 +36,7 @@ func (sv *SpecVersionState) FirstStepFor(c *statev1.Step, ended string) (first S
 	if b.Age == lookup.MustBeNew {
 		return StepFromObservation{T: model.Init(b.State)}, b.Before
 	}
-	return StepFromObservation{model.Init(b.State), StepAdopted, &adoptionInfo{backfillState: b.UnseenUpTo, maybeActions: b.Maybe}}, b.Before
+	return StepFromObservation{model.Init(b.State), StepAdopted, &stepsBeforeAdoption{backfillState: b.UnseenUpTo, maybeActions: b.Maybe}}, b.Before
 }
 
 // FirstStepAsObserved returns the first step of an unknown instance that the observation c begins or adopts, in the state that c names or
@@ -68,22 +68,22 @@ func (sv *SpecVersionState) isWrongFirstAction(action, to string) bool {
 // beginnings returns the helper of package lookup that decides, from a source's first record about an unknown instance of this version, in
 // which state the instance begins. It uses the version's caches, so only the goroutine that applies log entries may use it.
 func (sv *SpecVersionState) beginnings() lookup.Beginnings {
-	return lookup.Beginnings{Table: sv.Table(), Judges: lookup.Judges(sv.Definition), Version: specVersionAdapter{sv}}
+	return lookup.Beginnings{Table: sv.Table(), Judges: lookup.Judges(sv.Definition), Version: specVersionForLookup{sv}}
 }
 
-// specVersionAdapter tells package lookup about the rules and the model of a version. It implements lookup.Version.
-type specVersionAdapter struct{ version *SpecVersionState }
+// specVersionForLookup tells package lookup about the rules and the model of a version. It implements lookup.Version.
+type specVersionForLookup struct{ version *SpecVersionState }
 
 // Remembers reports whether some rule keeps state about the steps with any of the actions.
-func (v specVersionAdapter) Remembers(actions []string) bool {
+func (v specVersionForLookup) Remembers(actions []string) bool {
 	return v.version.RuleSet.Remembers(actions)
 }
 
 // HasState reports whether the specification or its model has a state.
-func (v specVersionAdapter) HasState(state string) bool { return v.version.HasState(state) }
+func (v specVersionForLookup) HasState(state string) bool { return v.version.HasState(state) }
 
 // Transitions returns the specification's transitions with the given action and target state. An empty argument matches all.
-func (v specVersionAdapter) Transitions(action, to string) []model.Transition {
+func (v specVersionForLookup) Transitions(action, to string) []model.Transition {
 	return v.version.TransitionsFor(action, to)
 }
 
@@ -284,7 +284,7 @@ func (sv *SpecVersionState) gapProgressOf(in *Instance, st *Step) *gapTimeoutEff
 // guessedState reports whether the state in which the step st has adopted an instance is a guess: only one of several from which its next
 // step may have begun. The parameter a has what the adopting request tells of the earlier steps, and is nil for an adoption that is read
 // from the history.
-func (sv *SpecVersionState) guessedState(in *Instance, st *Step, a *adoptionInfo) bool {
+func (sv *SpecVersionState) guessedState(in *Instance, st *Step, a *stepsBeforeAdoption) bool {
 	if a != nil {
 		return a.backfillState != st.T.To
 	}

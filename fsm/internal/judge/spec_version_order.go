@@ -29,7 +29,7 @@ func (sv *SpecVersionState) AfterForbidden(h *StepHistory, seq uint64, level uin
 
 // faultsAt returns those faults of the request e in a history that are no findings of rules: a forbidden transition, and a missed
 // transition timeout after its step.
-func (sv *SpecVersionState) faultsAt(h *StepHistory, e requestSeqs) (list []faultKey) {
+func (sv *SpecVersionState) faultsAt(h *StepHistory, e ownAndImpliedSeq) (list []faultKey) {
 	if sv.forbidsRequest(h, e) {
 		list = append(list, faultKey{seq: e.seq, kind: typesv1.ReportKind_REPORT_KIND_DEVIATION})
 	}
@@ -40,7 +40,7 @@ func (sv *SpecVersionState) faultsAt(h *StepHistory, e requestSeqs) (list []faul
 }
 
 // forbidsRequest reports whether the step of a request in a history is forbidden, or the implied step before it.
-func (sv *SpecVersionState) forbidsRequest(h *StepHistory, e requestSeqs) bool {
+func (sv *SpecVersionState) forbidsRequest(h *StepHistory, e ownAndImpliedSeq) bool {
 	return sv.forbids(h.At(e.seq)) || e.impliedSeq != 0 && sv.forbids(h.At(e.impliedSeq))
 }
 

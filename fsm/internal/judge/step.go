@@ -21,14 +21,14 @@ import (
 // For example, "pay, at 10:01, amount 30" arrives at 10:03, as the third step of an order and after a step of 10:02. It is stored with T =
 // unpaid --[pay]-> paid, EventTime 10:01, Time 10:03, the amount in Data, and RankOffset -1, since its rank is 2.
 //
-// A new field must be added wherever steps are copied: in InputOf and Step.Record, in the codec of package recordstore, and where package
+// A new field must be added wherever steps are copied: in PayloadOf and Step.Record, in the codec of package recordstore, and where package
 // fsm loads snapshots and builds views.
 type Step struct {
 	// T is the transition. If the model knows it, T points into the model, so that steps share the memory.
 	T *model.Transition
 	// Time is when the step was stored, by the cluster's clock.
 	Time int64
-	StepInput
+	StepPayload
 	OrderEvidence
 	// Verdict says whether the step's transition is allowed. It disregards the rules, whose results are in Findings.
 	Verdict typesv1.Verdict
@@ -46,8 +46,8 @@ type Step struct {
 	Findings *Findings
 }
 
-// StepInput has the values that a sender gives with a step besides its transition, and that the history keeps.
-type StepInput struct {
+// StepPayload has the values that a sender gives with a step besides its transition, and that the history keeps.
+type StepPayload struct {
 	// EventTime is when the step happened, or 0 if the sender gave no time.
 	EventTime int64
 	// Data has the values that rules read, such as an amount.
@@ -56,14 +56,14 @@ type StepInput struct {
 	Stamp provenance.Stamp
 }
 
-// InputOf returns the event time, the data and the stamp of a step command.
-func InputOf(c *statev1.Step) StepInput {
-	return StepInput{EventTime: c.GetEventTime(), Data: rules.Data(c.GetData()), Stamp: provenance.Stamp(c.GetStamp())}
+// PayloadOf returns the event time, the data and the stamp of a step command.
+func PayloadOf(c *statev1.Step) StepPayload {
+	return StepPayload{EventTime: c.GetEventTime(), Data: rules.Data(c.GetData()), Stamp: provenance.Stamp(c.GetStamp())}
 }
 
 // WithoutData returns the input with its data removed. If Spex derives several steps from one request, such as an implied step before the
 // request's own, only the request's own step has the data, and the others get this.
-func (input StepInput) WithoutData() StepInput {
+func (input StepPayload) WithoutData() StepPayload {
 	input.Data = ""
 	return input
 }

@@ -31,16 +31,16 @@ type OrderEvidence struct {
 	// the step, or 0.
 	Source   uint32
 	Database uint16
-	Flags    OrderFlags
+	Flags    OrderEvidenceFlags
 }
 
-// OrderFlags is the set of yes-or-no facts in the order evidence of a step. The values are stored. The common flags have the low bits, so
+// OrderEvidenceFlags is the set of yes-or-no facts in the order evidence of a step. The values are stored. The common flags have the low bits, so
 // that they take one byte.
-type OrderFlags uint16
+type OrderEvidenceFlags uint16
 
 const (
 	// Movable is set if the step can be judged again, so that a late step can be ranked before it.
-	Movable OrderFlags = 1 << iota
+	Movable OrderEvidenceFlags = 1 << iota
 	// NewestSoFar is set if no step of a lower rank has a later time, or was stored after waiting in vain for its cause. The scan that goes
 	// back through the history to find the rank of a new step can stop at this step, if the new one happened later.
 	NewestSoFar
@@ -66,7 +66,7 @@ const (
 	// choiceBit is the lowest of the bits that record how a search for another order has moved the step away from the rank that its time
 	// gives it (a timeline.Choice). choiceMask has all of these bits.
 	choiceBit
-	choiceMask = choiceBit * OrderFlags(timeline.AgainstTimes|timeline.First|timeline.Last)
+	choiceMask = choiceBit * OrderEvidenceFlags(timeline.AgainstTimes|timeline.First|timeline.Last)
 )
 
 // EvidenceOf gathers the order evidence of the command c, whose request req is applied at the time now. The evidence is empty if the
@@ -155,10 +155,10 @@ func (e OrderEvidence) ForPlannedStep(st StepFromObservation, own bool) OrderEvi
 }
 
 // HasFlag reports whether any of the flags in f is set.
-func (e *OrderEvidence) HasFlag(f OrderFlags) bool { return e.Flags&f != 0 }
+func (e *OrderEvidence) HasFlag(f OrderEvidenceFlags) bool { return e.Flags&f != 0 }
 
 // SetFlag sets or clears all flags in f.
-func (e *OrderEvidence) SetFlag(f OrderFlags, set bool) {
+func (e *OrderEvidence) SetFlag(f OrderEvidenceFlags, set bool) {
 	if set {
 		e.Flags |= f
 	} else {
@@ -173,7 +173,7 @@ func (e *OrderEvidence) Choice() timeline.Choice {
 }
 
 func (e *OrderEvidence) setChoice(c timeline.Choice) {
-	e.Flags = e.Flags&^choiceMask | OrderFlags(c)*choiceBit
+	e.Flags = e.Flags&^choiceMask | OrderEvidenceFlags(c)*choiceBit
 }
 
 // againstTimes reports whether a search for another order has ranked the step later than its time says, which it may since the senders'

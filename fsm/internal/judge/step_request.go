@@ -7,7 +7,7 @@ import (
 )
 
 // StepRequest has all that the judge and the shard need to know about one step before it is stored, except its transition, which is passed
-// beside it. The shard builds it from a command, and a replay from a stored step. JudgeStep copies StepKind, StepInput and OrderEvidence
+// beside it. The shard builds it from a command, and a replay from a stored step. JudgeStep copies StepKind, StepPayload and OrderEvidence
 // into the [Step] of the history.
 //
 // Invariant: a replay must get the same verdict from what the history keeps. So no verdict depends on RequestKind, Hash, Effect or
@@ -28,7 +28,7 @@ type StepRequest struct {
 	AfterForbidden, Admitted bool
 	// Hash is the hash of the request's body. It tells a retry from another request with the same id.
 	Hash uint64
-	StepInput
+	StepPayload
 	OrderEvidence
 	// Causes has the sequence numbers of the earlier steps that this step names as its causes. Cause is the one of them that happened last,
 	// or 0 for none.
@@ -53,7 +53,7 @@ type StepRequest struct {
 	// wentLive is set if the step has moved its instance from an event clock to the cluster's clock.
 	wentLive bool
 	// Adoption is what is known about the unseen steps before a step that adopts its instance, and nil for other steps.
-	Adoption *adoptionInfo
+	Adoption *stepsBeforeAdoption
 	// Backfill is nil, or what existing database rows tell about the instance's steps up to and including this one.
 	Backfill *statev1.PastPart
 	// SourceInfo is what spex ingest says about the database row behind a snapshot step or a resync, such as when the row last changed. It
@@ -64,7 +64,7 @@ type StepRequest struct {
 // Precedes reports whether the requested step happened before the stored step st, by their commit or event times. It is false if either has
 // no time.
 func (req *StepRequest) Precedes(st *Step) bool {
-	next := Step{StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}
+	next := Step{StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence}
 	return next.Happened() != 0 && next.Happened() < st.Happened()
 }
 
@@ -80,7 +80,7 @@ func (req *StepRequest) SetClockUncertainty(millis uint32) {
 // FlagIfMisdated flags a request whose event time lies so far before the beginning of its instance that one of the two must be wrong. A
 // committed change of a database is never flagged, since its commit proves its order anyway.
 func (req *StepRequest) FlagIfMisdated(version *SpecVersionState, in *Instance) {
-	next := Step{Time: req.Arrived + req.Extra.GetHeldNanos(), StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}
+	next := Step{Time: req.Arrived + req.Extra.GetHeldNanos(), StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence}
 	if req.EventTime != 0 && req.Database == 0 && version.beforeBeginning(in, req.EventTime+next.ClockUncertainty()) {
 		req.EditExtra().Misdated = true
 	}

@@ -300,7 +300,7 @@ func (r *reingestWithdrawal) withdrawPassed(steps []uint64) {
 	var passed []uint64
 	for _, seq := range steps {
 		st := r.counted.History.At(seq)
-		seen := r.judge.RuleStep(r.version, r.counted, seq, &StepRequest{StepInput: st.StepInput, Arrived: st.Time, Sourced: true})
+		seen := r.judge.RuleStep(r.version, r.counted, seq, &StepRequest{StepPayload: st.StepPayload, Arrived: st.Time, Sourced: true})
 		res := r.version.RuleSet.Check(state, &seen)
 		state = res.State
 		passed = append(passed, res.Passed)

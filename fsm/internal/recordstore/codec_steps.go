@@ -37,7 +37,7 @@ const kindWithEvidence = 1 << 3
 const kindWithStamp = 1 << 4
 
 // The flags in the lowest bits of the varint with which the packed order evidence of a step begins. The evidence's own flags
-// (judge.OrderFlags) lie above them.
+// (judge.OrderEvidenceFlags) lie above them.
 const (
 	// evidenceOtherSource is set in a step's packed order evidence if the hashes of its source and its database follow. They are left out
 	// if the step before has the same ones.
@@ -186,7 +186,7 @@ func packEvidence(b []byte, st, before *judge.Step) []byte {
 
 func unpackEvidence(d *RecordDecoder, st, before *judge.Step) {
 	flags := d.uvarint()
-	st.Flags, st.Source, st.Database = judge.OrderFlags(flags>>evidenceFlagBits), before.Source, before.Database
+	st.Flags, st.Source, st.Database = judge.OrderEvidenceFlags(flags>>evidenceFlagBits), before.Source, before.Database
 	if flags&evidenceOtherSource != 0 {
 		both := d.uvarint()
 		st.Source, st.Database = uint32(both), uint16(both>>32)

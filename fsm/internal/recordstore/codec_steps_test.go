@@ -16,7 +16,7 @@ func FuzzPackedStamps(f *testing.F) {
 		h := judge.StepHistory{First: 5}
 		for stamp := range strings.SplitSeq(stamps, "|") {
 			next := h
-			next.Append(judge.Step{StepInput: judge.StepInput{Stamp: provenance.Stamp(stamp)}}, math.MaxInt)
+			next.Append(judge.Step{StepPayload: judge.StepPayload{Stamp: provenance.Stamp(stamp)}}, math.MaxInt)
 			u := RecordDecoder{Data: string(PackStamp(nil, &next, h.First+uint64(h.Len())))}
 			if got := UnpackStamp(&u, &h); string(got) != stamp || u.Data != "" {
 				t.Fatalf("%q became %q", stamp, got)

@@ -4255,7 +4255,7 @@ type StepRecord struct {
 	Data     string        `protobuf:"bytes,500,opt,name=data,proto3" json:"data,omitempty"`
 	Findings []*v1.Finding `protobuf:"bytes,501,rep,name=findings,proto3" json:"findings,omitempty"`
 	Kind     v1.StepKind   `protobuf:"varint,600,opt,name=kind,proto3,enum=spex.types.v1.StepKind" json:"kind,omitempty"`
-	// These begin at feature level 10. evidence has the bits of judge.OrderFlags.
+	// These begin at feature level 10. evidence has the bits of judge.OrderEvidenceFlags.
 	Evidence uint32 `protobuf:"varint,700,opt,name=evidence,proto3" json:"evidence,omitempty"`
 	// Checksums of a source that keeps its order, and of a database.
 	Source   uint32 `protobuf:"fixed32,701,opt,name=source,proto3" json:"source,omitempty"`
