@@ -31,7 +31,9 @@
 //   - Deviations: [Impacts] reads the affected instances and releases of one, and a [Census] counts and samples those instances.
 //   - [LossSearch] finds the instances with lost commits. [Activity] has counters for metrics. An [ErasureMark] is the progress of erasures.
 //   - A name that ends in Result is the result of a command: [DropResult] of dropping a version, and [ModeResult] of setting a model's mode.
-//     A name that ends in View is a copy for readers.
+//     A name that ends in View is a copy for readers: a [RuleView] of a rule with its counts, and an [OverflowView] of the sum of the
+//     deviations that are too many to list. [SpecStatus] says what a shard has installed of a version, and [Stats] how many instances and
+//     other things it has.
 //
 // # The pipeline of a step
 //

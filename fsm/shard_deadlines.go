@@ -149,8 +149,8 @@ func (s *Shard) listDue(now time.Time, limit int, h Horizon, kindLimit judge.Dea
 func (s *Shard) Soonest() (at time.Time, ok bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	// While a sender catches up on steps that happened long ago, deadlines wait anyway. So wake the timers only after a pause, or each log
-	// entry with such a step would make them search for deadlines.
+	// While a sender catches up on steps that happened long ago, no deadline passes, since the step that meets it is probably on its way.
+	// So wake the timers only when no such step has come for two seconds (BacklogPause). Otherwise each of them would cause a search.
 	if s.judge.Backlogs.LastStored == s.machine.Now && s.judge.SoonestDeadline != 0 {
 		return time.Unix(0, max(s.judge.SoonestDeadline, s.machine.Now+judge.BacklogPause)), s.judge.SoonestDeadline != machine.NoDeadline
 	}

@@ -1,7 +1,7 @@
 // Package catalog is the replicated state machine for what the whole cluster must agree on: its identity and settings, the nodes, the
-// placement of replicas, the specifications with their models, triage, tokens, and how far sources have read. It judges no step, and stores
-// no instance. Every node has a replica. Package machine has the rules that it keeps. Programs use it as fsm.Catalog, which gets every
-// exported method of [Catalog], so a release freezes them.
+// placement of replicas, the specifications with their models, triage, tokens and their holders, the last backup, and how far sources have
+// read. It judges no step, and stores no instance. Every node has a replica. Package machine has the rules that it keeps. Programs use it
+// as fsm.Catalog, which gets every exported method of [Catalog], so a release freezes them.
 //
 // The catalog calls no shard. The leader of each shard reads it, and proposes the differences to its own log. What a shard has found out
 // comes back in the command ReportShard, which may be repeated.
@@ -20,4 +20,7 @@
 //   - A memo is the state that a source's connector keeps here. A note is the state of a task of the catalog's leader.
 //   - A slot is one of 16,384 hash values of identifiers. A split gives the upper slots of a parent shard to a new child shard.
 //   - An erasure removes instances and every mention of them, as for a request under data protection law.
+//
+// Some released names are terse: [Placing] is the settings for the placement of replicas, [Layout] the slots of each shard, [Cluster] the
+// cluster's identity and settings, and [JointTask] the deviations that await a joint judgement.
 package catalog

@@ -23,11 +23,13 @@
 //   - The sequence number (seq) of a step is its position in the order of arrival, and never changes. Its rank is its position in the order
 //     in which the steps happened, and changes when a late step goes before it. The latest step has the highest rank.
 //   - Order evidence is what proves when a step happened: its event time, the version of its row, its position in a source, its causes. Two
-//     steps are close, or race, if the evidence does not prove their order. A busy instance has many races among its recent steps. The
-//     tolerance is how far the senders' clocks may differ.
+//     steps are close, or race, if the evidence does not prove their order. The order by version and time sorts steps by the versions of
+//     their rows, and else by their times. The recent steps of an instance are its last ones that can still change their order, and a busy
+//     instance has many races among them. The tolerance is how far the senders' clocks may differ.
 //   - A version is one version of a specification with its model ([SpecVersionState]). The model is the set of transitions that instances
 //     are known to take. It is the specification itself, in which the judge looks steps up, or it is learned from steps until it is sealed.
-//   - The conformance of a step is the verdict that users see: ok, new, unclear, forbidden or pending.
+//   - The verdict of a step says whether the model has its transition, and its judgement why it deviates. Its conformance is what users
+//     see of that: ok, new, unclear, forbidden or pending. Its [Outcome] is the conformance together with the findings of rules.
 //   - A fault is anything that may be held against an instance: a forbidden step, a broken rule, a missed deadline or a timeout. It is
 //     excused if a missing step or an unproved order would explain it. An excused fault is a possible deviation or unchecked, and no
 //     finding.

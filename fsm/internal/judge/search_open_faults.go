@@ -21,8 +21,8 @@ type openFaultFinder struct {
 	// come from this instance too, or from a replayed copy.
 	stored *Instance
 	// lastArrived and firstAffected are indexes among the instance's recent steps. lastArrived is the step that arrived last, or -1.
-	// firstAffected is the first step before which the change that has led to the revision may have put other steps. It is the number of
-	// recent steps if only time has passed.
+	// firstAffected is the first step that may get another predecessor by the cause of this search, such as a late step. If the cause is
+	// only that time has passed, no step is affected, and firstAffected is the length of the list.
 	lastArrived, firstAffected int
 	budget                     searchBudget
 	// replayFaults has the faults that a replay of the instance has just found. The finder examines them along with the stored faults.

@@ -10,6 +10,7 @@
 // nanoseconds, and never runs backwards. Limits that a machine enforces are constants of the format, and changing one needs a new feature
 // level.
 //
-// One goroutine applies entries and restores snapshots. Any number of goroutines may call the read methods concurrently; the values that
-// these return are immutable. A comment that says "replaced, never changed" means copy-on-write: snapshots and readers share the value.
+// A snapshot of a machine is its whole state as a stream of records; it is not the glossary's snapshot, which is a step. One goroutine
+// applies entries and restores snapshots. Any number of goroutines may call the read methods concurrently; the values that these return
+// are immutable. A comment that says "replaced, never changed" means copy-on-write: snapshots and readers share the value.
 package machine

@@ -22,7 +22,8 @@ const minBorrowed, alwaysBorrowed = 64 << 10, 1 << 20
 type oversizedOpenRecords struct {
 	Loan    *reserve.Loan
 	records []*CacheEntry
-	// bytes is the memory that all these records together have borrowed from the node's reserve.
+	// bytes is the whole memory of these records while they are open. It does not count against the cache's limit, since the shard borrows
+	// it from a pool that all shards of the node share.
 	bytes int
 	// lastWantedAt is when the node's reserve of memory had last refused a loan to any shard, as of this shard's last check. A newer
 	// refusal makes the shard give back the memory of its unused records.
