@@ -1,0 +1,301 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// named returns the accusations and the possible deviations of the instance. It checks that the ledger counts just these, and that
+// the history shows each at a step.
+func (r *rental) named() string {
+	r.outcome()
+	v, _ := r.shard.Instance(rentalKey)
+	list, ids := r.accusations(), []string{}
+	for _, d := range v.PossibleDeviations() {
+		list, ids = append(list, fmt.Sprintf("%s (%s)", d.Title, d.Reason)), append(ids, d.Id)
+		if st, kept := v.Step(d.Seqs[0]); kept && !slices.ContainsFunc(st.PossibleDeviations(), func(o *possible.Deviation) bool { return o.Id == d.Id }) {
+			r.Errorf("step %d does not show %s after %s", d.Seqs[0], d.Title, r)
+		}
+	}
+	counted := []string{}
+	entries, _ := r.shard.Ledger("default", "")
+	for _, e := range entries {
+		switch outcome, _ := e.Outcome(); {
+		case e.Count == e.Withdrawn:
+		case e.Kind == ledger.Possible && e.Count == e.Withdrawn+1:
+			counted = append(counted, e.ID())
+		case e.Kind == ledger.Possible, outcome == ledger.OrderUnknown, outcome == ledger.LacksStep:
+			list = append(list, fmt.Sprintf("%d in the line %s", int64(e.Count-e.Withdrawn), outcome))
+		}
+	}
+	slices.Sort(ids)
+	slices.Sort(counted)
+	if !slices.Equal(ids, counted) {
+		r.Errorf("the instance has %v, and the ledger %v after %s", ids, counted, r)
+	}
+	return strings.Join(list, "; ")
+}
+
+func TestAPossibleDeviationKeepsItsName(t *testing.T) {
+	const closely = " (close_steps)"
+	others := strings.Repeat("; set n=2 t=15s by=a", 150)
+	charges := strings.Repeat("; charge t=15s by=a", 150)
+	for _, tt := range []struct{ name, file, script, want string }{
+		{"a handover", "plan", handover, activatedEarly + closely},
+		{"whatever arrives first", "plan", "; order t=10.103s by=a; activate t=10.101s by=b", activatedEarly + closely},
+		{"later steps get no name", "plan", handover + "; charge t=10.11s by=b; charge t=12s; cancel t=13s", activatedEarly + closely},
+		{"a race", "plan", inOrder + race, chargedLate + closely},
+		{"both", "plan", handover + race, activatedEarly + closely + "; " + chargedLate + closely},
+		{"both, far apart", "plan", handover + charges + race, activatedEarly + closely + "; " + chargedLate + closely},
+		{"both within one swap", "plan", "; activate t=10.101s by=b; cancel t=10.102s by=c; charge t=10.103s by=d; order t=10.104s by=a",
+			activatedEarly + closely + "; " + chargedLate + closely},
+		{"two races around one step", "pausing", "; edit t=10.06s by=b; pause t=10.07s by=a; load t=10.08s by=c; resume t=10.11s by=a",
+			"active --[edit]-> active" + closely + "; paused --[load]-> paused" + closely},
+		{"two steps in one pause", "pausing", "; pause t=10.05s by=a; load t=10.07s by=b; charge t=10.09s by=b; resume t=10.12s by=a",
+			"paused --[charge]-> paused" + closely + "; paused --[load]-> paused" + closely},
+		{"a race that is mended first", "pausing", "; archive t=10.06s by=b; pause t=10.07s by=a; load t=10.08s by=c",
+			"active --[archive]-> archived" + closely + "; paused --[load]-> paused" + closely},
+		{"each has its own reason", "pausing", "; edit t=10.06s by=b; pause t=10.07s by=a; resume t=20.9s by=a; charge t=20.1s by=c",
+			"active --[edit]-> active" + closely + "; paused --[charge]-> paused (clocks)"},
+		{"beside a deviation", "plan", handover + "; order t=12s", "order; " + activatedEarly + closely},
+		{"one version", "plan", inOrder + "; cancel t=20.101s by=a v=3; charge t=20.161s by=b v=3", chargedLate + " (same_version)"},
+		{"clocks", "plan", "; order t=10.5s by=a; activate t=10.1s by=b", activatedEarly + " (clocks)"},
+		{"a late step decides it", "rental", "; pay t=5s; return t=10.101s by=b; lend t=10.103s by=a; lend t=8s; return t=12s", ""},
+		{"a rule", "rental", "; credit n=1 t=10.1s by=b; charge n=1 t=10.102s by=a", `rule "covered" is broken` + closely},
+		{"beside a deadline that every order misses", "rental", "; pay t=5s; return t=10.101s by=b; lend t=10.103s by=a; lend t=10.6s by=a; wait",
+			"back; paid --[return]-> paid" + closely},
+		{"a rule that the next version lacks", "rental", "; credit n=1 t=10.1s by=b; charge n=1 t=10.102s by=a; migrate lenient; close t=20s by=a; insure t=20.01s by=b",
+			`close; rule "covered" is broken` + closely},
+		{"a deadline", "questions", "; set n=1 t=10.1s by=b; ask n=1 t=10.102s by=a; wait", `rule "soon" is overdue` + closely},
+
+		{"a deadline beyond the reach of a search", "questions", "; set n=1 t=10.1s by=b; ask n=1 t=10.102s by=a" + others + "; wait", `rule "soon" is overdue (search_limit)`},
+		{"but not if its step was not close", "questions", "; set n=1 t=9s by=b; ask n=1 t=10.102s by=a" + others + "; wait", "soon"},
+		{"or had another key", "questions", "; set n=3 t=10.1s by=b; ask n=1 t=10.102s by=a" + others + "; wait", "soon"},
+
+		{"a missing step", "rental", "; pay t=10s missing=refused; close t=20s", "new --[close]-> closed (refused)"},
+		{"its mark comes later", "rental", "; close t=20s; pay t=10s missing=dropped", "new --[close]-> closed (dropped)"},
+		{"the step comes", "rental", "; pay t=10s missing=refused; close t=20s; pay t=10s", ""},
+		{"a total", "rental", "; charge t=10s missing=dropped; credit n=5 t=20s", `rule "covered" is broken (dropped)`},
+		{"not a total that is enough", "rental", "; charge n=9 t=5s; charge t=10s missing=dropped; credit n=5 t=20s", ""},
+		{"the total becomes known", "rental", "; charge t=10s missing=refused; credit n=5 t=20s; charge n=5 t=10s", ""},
+		{"a missed deadline", "rental", "; pay t=5s; lend t=10s; return t=20s missing=refused; wait", `rule "back" is overdue (refused)`},
+		{"a timeout", "rental", "; pay missing=refused; wait", `timeout in state "new" (refused)`},
+		{"a transition timeout", "errand", "; pay t=5s; close t=9s missing=refused; wait", `timeout in state "paid" (refused)`},
+		{"a learned model", "sealed", "; credit n=5 t=20s; charge t=10s missing=dropped", `rule "covered" is broken (dropped)`},
+		{"beyond the history", "rental", "; close t=20s" + strings.Repeat("; charge n=1 t=30s", 30) + "; pay t=10s missing=dropped",
+			"new --[close]-> closed (dropped)"},
+		{"not a deadline that still runs", "rental", "; pay t=5s; lend t=10s; return t=20s missing=dropped; charge t=25s; lend t=30s; return t=40s; wait",
+			"lent --[lend]-> lent (dropped)"},
+		{"the deadline of another key", "questions", "; ask n=1 t=10s; set t=20s missing=dropped; ask n=2 t=30s; set n=2 t=40s; wait", `rule "soon" is overdue (dropped)`},
+		{"which is met after all", "questions", "; ask n=1 t=10s; set t=20s missing=dropped; ask n=2 t=30s; set n=2 t=40s; set n=1 t=50s; wait", ""},
+		{"a step that seems to keep its state", "plan", "; order t=5s; activate t=7s missing=dropped; charge t=9s", "ordered --[charge]-> ordered (dropped)"},
+		{"a restore", "rental", "; restore; close t=11m", "new --[close]-> closed (restore)"},
+
+		{"exact times", "plan_exact", inOrder + race, "charge"},
+		{"exact times within a millisecond", "plan_exact", inOrder + "; cancel t=20.101s by=a; charge t=20.1015s by=b", chargedLate + closely},
+		{"exact times, a microsecond apart", "plan_exact", inOrder + "; cancel t=20.101001s by=a; charge t=20.101002s by=b", "charge"},
+		{"exact times of clocks that may differ", "plan_exact", inOrder + "; charge t=20.161s by=b; cancel t=20.101s by=a", chargedLate + " (clocks)"},
+		{"exact times before a commit", "plan_exact", "; activate t=10.101s; order t=10.105s at=table/1 db=1", activatedEarly + " (two_reporters)"},
+		{"exact times after a commit", "plan_exact", inOrder + "; cancel t=20.101s at=table/1 db=1; charge t=20.161s", "charge"},
+
+		{"not the times before a migration", "plan", inOrder + race + "; migrate plan_exact; charge t=15s", chargedLate + closely},
+		{"but those after it", "plan", inOrder + "; migrate plan_exact" + race, "charge"},
+
+		{"a table and a service", "plan", "; activate t=10.101s; order t=10.101s at=table/1 db=1", activatedEarly + " (two_reporters)"},
+		{"two logs", "plan", "; activate t=10.101s at=a/1; order t=10.102s at=b/1", activatedEarly + " (two_reporters)"},
+		{"two logs of one process", "plan", "; activate t=10.101s at=a/1 by=a; order t=10.102s at=b/1 by=a", "order; activate"},
+		{"two tables of one database", "plan", "; activate t=10.101s at=a/1 db=1; order t=10.102s at=b/1 db=1", "order; activate"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRental(t, tt.file, feature.Possible)
+			r.play("begin" + tt.script)
+			want := strings.Split(tt.want, "; ")
+			got := strings.Split(r.named(), "; ")
+			slices.Sort(want)
+			slices.Sort(got)
+			if !slices.Equal(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestWhatAnEarlierLevelHasCountedKeepsItsLine(t *testing.T) {
+	const oldOrder, oldHole = "1 in the line order_unknown", "1 in the line lacks_step"
+	const dropped = "; pay t=10s missing=dropped; lend t=20s"
+	for _, tt := range []struct{ name, file, before, after, want string }{
+		{"further steps", "plan", handover, "; charge t=10.11s by=b; charge t=13s; charge t=12s", oldOrder},
+		{"a new race", "plan", handover, race, activatedEarly + " (close_steps); " + chargedLate + " (close_steps); " + oldOrder},
+		{"a late step beside a hole", "rental", dropped + "; return t=30s", "; charge n=1 t=15s", oldHole},
+		{"a new fault beside a hole", "rental", dropped, "; return t=30s missing=dropped; close t=40s", "lent --[close]-> closed (dropped); " + oldHole},
+		{"the missing step comes", "rental", dropped, "; pay t=10s", ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRental(t, tt.file, feature.Possible-1)
+			r.play("begin" + tt.before)
+			r.level = feature.Possible
+			r.play(strings.TrimPrefix(tt.after, ";"))
+			if got := r.named(); got != tt.want {
+				t.Errorf("got %q, want %q", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestAFurtherRaceOfAnInstanceDatesItsLine(t *testing.T) {
+	r := newRental(t, "rental", feature.Possible)
+	example := func(script string) string {
+		r.play(script)
+		entries, _ := r.shard.Ledger("default", "")
+		e := entries[slices.IndexFunc(entries, func(e *ledger.Entry) bool { return e.Kind == ledger.Possible })]
+		return fmt.Sprintf("%d instance, step %d, now: %t", e.Count, e.Example().GetStep().GetSeq(), e.Last == r.now.UnixNano())
+	}
+	for _, c := range [][2]string{
+		{"begin; credit n=1 t=10.101s by=b; charge n=1 t=10.103s by=a", "1 instance, step 2, now: true"},
+		{"insure t=15s", "1 instance, step 2, now: false"},
+		{"credit n=1 t=20.101s by=b; charge n=1 t=20.103s by=a", "1 instance, step 5, now: true"},
+	} {
+		if got := example(c[0]); got != c[1] {
+			t.Errorf("%s: got %q, want %q", c[0], got, c[1])
+		}
+	}
+}
+
+func TestALateRecordOfALogNamesItsClockSkew(t *testing.T) {
+	r := newRental(t, "plan", feature.Possible)
+	r.play("begin" + inOrder + "; charge t=80s")
+	cancel := timedLine(args{Scenario: &scenario{T: t, Now: r.now}, Words: strings.Fields("see a cancel - at=log/1 t=20s")}, r.shard)
+	cancel.GetStep().Observation.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, AllowedSkewMillis: 300_000}
+	r.apply(cancel)
+	if got, want := r.named(), chargedLate+" (source_clock)"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAnInstanceHasFewNames(t *testing.T) {
+	var list possible.List
+	for i := range 3 * possible.MaxNames {
+		list = list.With(&possible.Deviation{Kind: ledger.Broken, Rule: fmt.Sprint("rule-", i), Reason: possible.CloseSteps, Seqs: []uint64{uint64(i + 1)}})
+	}
+	further := list[len(list)-1]
+	wantSeqs := []uint64{possible.MaxNames + 1, 42, 43, 44, 45, 46, 47, 48}
+	if len(list) != possible.MaxNames+1 || further.Rule != "" || !slices.Equal(further.Seqs, wantSeqs) {
+		t.Errorf("%d names, and the last one is %v", len(list), further)
+	}
+}
+
+func TestTheReasonsForWhichAnInstanceIsNotChecked(t *testing.T) {
+	for _, tt := range []struct {
+		file, script, want string
+		level              uint32
+	}{
+		{"plan", inOrder, "", feature.Possible},
+		{"plan", handover, "possible_deviation", feature.Possible},
+		{"plan", handover, "order_unknown", feature.Possible - 1},
+		{"rental", "; insure t=5s missing=dropped", "lacks_step", feature.Possible},
+		{"rental", "; credit t=5s", "rule_unchecked", feature.Possible},
+		{"rental", "; pay t=-5h", "impossible_time", feature.Possible},
+		{"rental", "; pay id=2 after=1", "held", feature.Possible},
+		{"sealed", "; close", "pending", feature.Possible},
+		{"plan", "; ->active mode=resync spec=rental", "gap", feature.Resynced - 1},
+		{"errand", "; ->paid mode=resync spec=rental" + strings.Repeat("; pay", 1100), "gap", feature.Resynced},
+	} {
+		r := newRental(t, tt.file, tt.level)
+		r.play("begin" + tt.script)
+		v, _ := r.shard.Instance(rentalKey)
+		var kinds []string
+		for _, d := range v.NotChecked() {
+			kinds = append(kinds, d.Kind)
+		}
+		if got := strings.Join(kinds, " "); got != tt.want {
+			t.Errorf("%.60s: got %q, want %q", tt.script, got, tt.want)
+		}
+	}
+}
+
+// One transaction orders and activates. A table tells the first step, and a service without a sender tells the second.
+func TestATableAndAServiceAreDifferentProcesses(t *testing.T) {
+	const commit = " at=table/%d db=1 spec=rental t=10.1015s"
+	tables := map[string][]string{
+		"a row that begins in the state":  {fmt.Sprintf("order>ordered mode=begins"+commit, 1)},
+		"a row that is adopted":           {fmt.Sprintf("order>ordered mode=adopt"+commit, 1)},
+		"an insert, and then its update":  {fmt.Sprintf("->new mode=begins"+commit, 1), fmt.Sprintf("order>ordered"+commit, 2)},
+		"an update of an earlier row":     {"->new mode=begins at=table/1 db=1 spec=rental t=5s", fmt.Sprintf("order>ordered"+commit, 2)},
+		"a slow commit":                   {"->new mode=begins at=table/1 db=1 spec=rental t=5s", fmt.Sprintf("order>ordered commit=10.6s"+commit, 2)},
+		"an update that has only a state": {"->new mode=begins at=table/1 db=1 spec=rental t=5s", fmt.Sprintf("->ordered from=new"+commit, 2)},
+	}
+	for name, records := range tables {
+		for _, file := range []string{"plan", "plan_exact"} {
+			for _, at := range []string{"10.101s", "10.1015s", "10.1018s"} {
+				for place := range len(records) + 1 {
+					service := "activate id=1 after=__initialisation__ t=" + at
+					r := newRental(t, file, feature.SourcesApart)
+					r.play(strings.Join(slices.Insert(slices.Clone(records), place, service), ";"))
+					got := r.named()
+					v, _ := r.shard.Instance(rentalKey)
+					if v.State != "active" || got != "" && got != activatedEarly+" (two_reporters)" {
+						t.Errorf("%s: %s, %q after %s", name, v.State, got, r)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestAnInstanceLeavesItsPossibleDeviationOnce(t *testing.T) {
+	read := func(l *log, run int64) {
+		for line, step := range [][2]string{{"", "new"}, {"activate", "active"}, {"order", "ordered"}} {
+			cmd := readingOf("plan", step[0], step[1], uint64(line), run)
+			c := cmd.GetStep()
+			c.EventTime, c.Stamp = l.Now.Add(-time.Minute).Truncate(time.Hour).UnixNano()+int64(line), fmt.Sprint("shop\x00\x00", line)
+			c.Observation.Reading.SkewMillis = 1000
+			l.Do(cmd)
+		}
+	}
+	for want, end := range map[string]func(*log){
+		"1 counted, 0 withdrawn, 0 gone": func(*log) {},
+		"2 counted, 1 withdrawn, 0 gone": func(l *log) { read(l, 1) },
+		"1 counted, 0 withdrawn, 1 gone": func(l *log) { l.Do(machinetest.EraseCommand(1, "a")) },
+	} {
+		l, s := newShardLog(t)
+		l.Do(installFileAs(t, "plan", SpecKey{Namespace: "default", Name: "plan", Version: 1}))
+		read(l, 0)
+		end(l)
+		var got []string
+		for e := range s.judge.Ledger.All() {
+			if e.Kind == ledger.Possible {
+				got = append(got, fmt.Sprintf("%d counted, %d withdrawn, %d gone", e.Count, e.Withdrawn, e.Gone))
+			}
+		}
+		if !slices.Equal(got, []string{want}) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestALaterMarkLeavesTheTimeoutOfAnEarlierStay(t *testing.T) {
+	const first = "begin; charge t=5s missing=dropped; pause t=10s; wait; resume t=3h1m"
+	const second = "; pause t=3h2m; resume t=3h3m missing=dropped; note t=3h4m; load t=3h5m missing=dropped"
+	playRentals(t, feature.OwnDeadlines, []rentalCase{{"in the same state", "pausing", first + second, "timeout (lacks)", "(lacks) (excused)"}})
+}
+
+func TestAMissingStepTakesItsPlaceAtEveryAge(t *testing.T) {
+	for age := range 2 * judge.MaxSavedApart {
+		r := newRental(t, "plan", feature.AfterAllInReach)
+		r.play("begin" + inOrder + strings.Repeat("; charge t=8s", MaxReplayed-8+age))
+		r.play("charge id=1 t=10s missing=refused; charge t=12s; charge t=13s; charge id=1 t=10s")
+		if got := r.outcome(); got != "" {
+			t.Errorf("after %d further steps: %q", age, got)
+		}
+	}
+}
