@@ -312,8 +312,8 @@ func (st *Step) isImpliedByNext(level uint32) bool {
 	return st.isImplied() && !standsAlone
 }
 
-// closeStepCriteria has the settings that decide, besides the steps themselves, whether the times of two steps prove their order. They come
-// from the specification and the feature level.
+// closeStepCriteria has the settings that decide, besides the steps themselves, whether the times of two steps prove their order.
+// Judge.CloseStepCriteria takes them from the specification and the feature level.
 type closeStepCriteria struct {
 	// exact is set if the specification says that programs take their event times while they hold the lock of the row, so that even close
 	// times prove an order. That counts only for the steps that were stored after exactSince.

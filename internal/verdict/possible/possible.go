@@ -25,8 +25,9 @@ const (
 )
 
 // keyedReasons lists, for an unknown order and for a missing step, the reasons that have a remedy of their own, and so a ledger key of
-// their own. The index of a reason plus 1 is the Cause of its key. The reasons of recorded missing steps, such as refused, share the cause
-// 0, since an instance may have several of them for one fault.
+// their own. The index of a reason plus 1 is the Cause of its key, which is stored, and a part of the id that users mark. So a new reason
+// goes to the end of its list, and a list has at most 15. The reasons of recorded missing steps, such as refused, share the cause 0, since
+// an instance may have several of them for one fault.
 var keyedReasons = map[ledger.Outcome][]string{
 	ledger.OrderUnknown: {CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock, SearchLimit},
 	ledger.LacksStep:    {missingstep.Adoption, missingstep.Gap, missingstep.Missed, missingstep.NoKey, missingstep.NoAction, missingstep.Repeated, missingstep.Mock, missingstep.Migration, missingstep.Rollout, missingstep.Unseen, missingstep.LostCommit},
