@@ -47,8 +47,8 @@ const (
 	byCreation                          // the newest instance first
 )
 
-// foundInstance is an instance that a query for a list of instances has found: its cursor in the order of that list, and its record.
-type foundInstance struct {
+// listedInstanceRecord is an instance that a query for a list of instances has found: its cursor in the order of that list, and its record.
+type listedInstanceRecord struct {
 	recordstore.ListCursor
 	// CacheEntry has the instance's record, and the summary by which it is indexed. If the record has changed since the last checkpoint,
 	// this is the cache's own entry. Otherwise it was made from the store for this query.
@@ -57,7 +57,7 @@ type foundInstance struct {
 
 // sift reports whether a sieve, which is a filter on metadata, rules out the found instance. If so, it adds the instance to the sieve's
 // list RuledOut. The sieve may be nil.
-func (h foundInstance) sift(by *sieve.Sieve) (ruledOut bool) {
+func (h listedInstanceRecord) sift(by *sieve.Sieve) (ruledOut bool) {
 	if by == nil {
 		return false
 	}
@@ -79,7 +79,7 @@ const (
 
 // findInstances finds one page of the instances that q selects, and passes them to the function use, in order and under the read lock. It
 // does a bounded amount of work: if more is set, the result last is the cursor from which to go on. After a failed read, Shard.Err is set.
-func (s *Shard) findInstances(q instanceSearch, use func([]foundInstance)) (last recordstore.ListCursor, more bool) {
+func (s *Shard) findInstances(q instanceSearch, use func([]listedInstanceRecord)) (last recordstore.ListCursor, more bool) {
 	defer recordstore.EndAtFailedRead()
 	if q.limit < 0 || q.limit > maxSearchHits {
 		q.limit = maxSearchHits
@@ -95,7 +95,7 @@ func (s *Shard) findInstances(q instanceSearch, use func([]foundInstance)) (last
 	if stored.atByteLimit {
 		q.only.Sieve.NoteCut()
 	}
-	found := recordstore.FirstNCollector[foundInstance]{Limit: q.limit + 1, Compare: func(a, b foundInstance) int { return a.Compare(b.ListCursor) }}
+	found := recordstore.FirstNCollector[listedInstanceRecord]{Limit: q.limit + 1, Compare: func(a, b listedInstanceRecord) int { return a.Compare(b.ListCursor) }}
 	for _, h := range stored.hits {
 		switch {
 		case s.records.Overrides(h.Key):
@@ -107,7 +107,7 @@ func (s *Shard) findInstances(q instanceSearch, use func([]foundInstance)) (last
 	}
 	offer := func(c *recordstore.CacheEntry) (inReach bool) {
 		in := &c.Summary
-		h := foundInstance{q.cursorOf(c.Key.ID, in.At, in.CreatedAt), c}
+		h := listedInstanceRecord{q.cursorOf(c.Key.ID, in.At, in.CreatedAt), c}
 		if stored.more && h.Compare(stored.through) > 0 || !found.Wants(h) {
 			return false
 		}
@@ -229,7 +229,7 @@ type storedInstanceSearch struct {
 
 	// hits has the stored instances that match the query. If more is set, further ones may follow, and hits is complete only up to the
 	// cursor in the field through. An element without a record stands for an index entry whose record is absent.
-	hits    []foundInstance
+	hits    []listedInstanceRecord
 	through recordstore.ListCursor
 	more    bool
 	// atByteLimit is set if the search has stopped early, because it has read as many bytes of records as one page may (StoreLimits.Bytes).
@@ -401,7 +401,7 @@ func (x *storedInstanceSearch) fetchPart(part []recordstore.ListCursor, budget i
 	}
 	for i, r := range values {
 		if r.Packed == "" {
-			x.hits = append(x.hits, foundInstance{recordstore.ListCursor{ID: keys[i].ID}, &recordstore.CacheEntry{Key: keys[i]}})
+			x.hits = append(x.hits, listedInstanceRecord{recordstore.ListCursor{ID: keys[i].ID}, &recordstore.CacheEntry{Key: keys[i]}})
 		}
 		x.addIfSelected(keys[i], r)
 	}
@@ -425,10 +425,10 @@ func (x *storedInstanceSearch) addIfSelected(key Key, r recordstore.StoredRecord
 	if c == nil {
 		return
 	}
-	in := recordstore.RecordIndexSummary{BucketKey: c.BucketKey}
+	in := recordstore.IndexedRecordAttributes{BucketKey: c.BucketKey}
 	in.Flags &^= recordstore.IsCatchAll
 	in.State, in.CreatedAt, in.At = recordstore.PeekInstance(r.Packed)
 	if at := x.cursorOf(key.ID, in.At, in.CreatedAt); x.inRange(at, in.At, in.CreatedAt) && (x.state == "" || in.State == x.state) {
-		x.hits = append(x.hits, foundInstance{at, &recordstore.CacheEntry{Key: key, Packed: r.Packed, Summary: in}})
+		x.hits = append(x.hits, listedInstanceRecord{at, &recordstore.CacheEntry{Key: key, Packed: r.Packed, Summary: in}})
 	}
 }

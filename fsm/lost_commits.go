@@ -460,7 +460,7 @@ func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 			limit:     lossPageSize,
 		}
 		var cutAt *recordstore.ListCursor
-		end, more := x.shard.findInstances(q, func(hits []foundInstance) {
+		end, more := x.shard.findInstances(q, func(hits []listedInstanceRecord) {
 			bytes := 0
 			for i, h := range hits {
 				if bytes >= x.shard.records.Limits.Bytes {

@@ -123,7 +123,7 @@ func TestPacked(t *testing.T) {
 					OrderEvidence: drawEvidence(rt), RankOffset: rapid.SampledFrom([]int16{0, 0, -3, judge.MaxRankOffset}).Draw(rt, "shift"), Kind: judge.StepKind(rapid.IntRange(0, int(judge.StepSetAside)).Draw(rt, "kind")),
 				}, most)
 			}
-			r.Live.InstanceOrderState = rapid.SampledFrom([]judge.InstanceOrderState{{}, {OrderUnknown: true}, {Saved: []*statev1.SavedState{{Seq: 3, State: "paid"}}}}).Draw(rt, "ordering")
+			r.Live.StepReorderingState = rapid.SampledFrom([]judge.StepReorderingState{{}, {OrderUnknown: true}, {Saved: []*statev1.SavedState{{Seq: 3, State: "paid"}}}}).Draw(rt, "ordering")
 			r.Live.Worst = names.Draw(rt, "worst")
 			if rapid.Bool().Draw(rt, "followed") {
 				r.Live.Run = &judge.RunState{Frontier: model.Frontier{Strict: []uint32{1}, Weak: []uint32{1, 4}}, Anywhere: rapid.Bool().Draw(rt, "anywhere"), FromRank: r.Live.History.First}

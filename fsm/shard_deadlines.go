@@ -92,7 +92,7 @@ func (s *Shard) Unreported(now time.Time, h Horizon) bool {
 	if err := d.run(judge.PruneDeadline); err != nil {
 		s.fail(err)
 	}
-	return len(d.passed.Items) > 0 || s.outboxRowWaiter().anyAdoptionDue(h)
+	return len(d.passed.Items) > 0 || s.earlyOutboxRows().anyAdoptionDue(h)
 }
 
 // listDue lists up to limit ended holds and passed deadlines, or else returns the next deadline. It leaves out the kinds of deadline from

@@ -539,7 +539,7 @@ type EndHoldResult struct {
 // even if their own holds have not ended.
 func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 	key, res := KeyOf(c.GetKey()), &EndHoldResult{}
-	res.Took = s.outboxRowWaiter().adoptByFirst(key)
+	res.Took = s.earlyOutboxRows().adoptByFirst(key)
 	for {
 		h := s.heldStepsOf(key)
 		if h == nil {
@@ -634,7 +634,7 @@ func (s *Shard) sourcesAreBehind(key Key, h Horizon) bool {
 func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourceBehind() }
 
 // waitsToAdopt reports whether a held step is a row of an outbox that can adopt its unknown instance, but waits because another source may
-// have an earlier step. In the end, the earliest of these rows adopts the instance (outboxRowWaiter.adoptByFirst).
+// have an earlier step. In the end, the earliest of these rows adopts the instance (earlyOutboxRowHandler.adoptByFirst).
 func (st heldStep) waitsToAdopt() bool {
 	return st.awaitsSource() && adopts(st.cmd) && otherSourcesOf(st.cmd) != typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED
 }

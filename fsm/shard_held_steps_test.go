@@ -535,7 +535,7 @@ func TestRowsOfAVersionThatIsNotInstalled(t *testing.T) {
 }
 
 func TestWaitingRowsLeaveRoomForOtherNamespaces(t *testing.T) {
-	g := NewShard().outboxRowWaiter()
+	g := NewShard().earlyOutboxRows()
 	for i := range 10 {
 		key, rows := Key{Namespace: fmt.Sprint("team-", i)}, 0
 		for ; g.canHoldMore(key); key.ID = fmt.Sprint(rows) {

@@ -91,7 +91,7 @@ func (s *Shard) PlanSelectedMigration(
 	}
 	only.Heirs = map[string]uint64{}
 	var stopped bool
-	last, more := s.findInstances(q, func(hits []foundInstance) {
+	last, more := s.findInstances(q, func(hits []listedInstanceRecord) {
 		target, refused := s.migrationTarget(to)
 		if refused != nil {
 			err = refused
@@ -204,7 +204,7 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 	migrator := s.lazyMigrator()
 	migrator.setSuccessor(to, c.GetSupersededVersions(), until)
 	var moves []Move
-	changes := ruleMigrationCache{}
+	changes := ruleDiffsByVersion{}
 	for _, in := range c.GetInstances() {
 		if s.migrationWork >= maxEntryWork {
 			break
@@ -233,12 +233,12 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 	return Result{Value: moves}
 }
 
-// ruleMigrationCache caches how the rules of old versions differ from those of one target version. The key is the number of the old version.
-type ruleMigrationCache map[uint64]*rules.Change
+// ruleDiffsByVersion caches how the rules of old versions differ from those of one target version. The key is the number of the old version.
+type ruleDiffsByVersion map[uint64]*rules.Change
 
 // between returns how the rules differ between two versions, and computes that on the first call for each old version. The parameter to
 // must always be the same version.
-func (c ruleMigrationCache) between(from, to *judge.SpecVersionState) *rules.Change {
+func (c ruleDiffsByVersion) between(from, to *judge.SpecVersionState) *rules.Change {
 	if c[from.Key.Version] == nil {
 		c[from.Key.Version] = rules.Compare(from.RuleSet, to.RuleSet)
 	}

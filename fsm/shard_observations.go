@@ -135,7 +135,7 @@ func (s *Shard) applyNewObservation(key Key, rec *judge.InstanceRecord, c *state
 	if !positionProvesNew(rec, o.GetPosition()) && s.mayHaveForgottenID(key, rec, id) {
 		return refuseForgottenID(id)
 	}
-	if res, waits := s.outboxRowWaiter().holdOrRefuse(key, rec, c); waits {
+	if res, waits := s.earlyOutboxRows().holdOrRefuse(key, rec, c); waits {
 		return res
 	}
 	if rec.Instance() == nil { // an earlier held row of an outbox may have adopted the instance just now

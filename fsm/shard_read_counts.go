@@ -106,7 +106,7 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 	counts := map[recordstore.BucketKey]int{}
 	q := instanceSearch{namespace: namespace, spec: spec, only: Only{Overdue: true}, onlyLegacyBuckets: true, order: byLastStep, limit: maxLegacyOverdue}
 	for more := true; more && q.limit > 0; {
-		q.after, more = s.findInstances(q, func(hits []foundInstance) {
+		q.after, more = s.findInstances(q, func(hits []listedInstanceRecord) {
 			q.limit -= max(len(hits), 1)
 			for _, h := range hits {
 				if in := s.records.RecordOf(h.CacheEntry).Instance(); in != nil {

@@ -191,7 +191,7 @@ func (s *Shard) candidates(q instanceSearch) (list []Candidate, last recordstore
 	}
 	var cutAt *recordstore.ListCursor
 	bytes := 0
-	last, more = s.findInstances(q, func(hits []foundInstance) {
+	last, more = s.findInstances(q, func(hits []listedInstanceRecord) {
 		for i, h := range hits {
 			if q.only.Sieve.IsFull(len(list)) || bytes >= sieve.MaxBytes {
 				cutAt = &hits[i-1].ListCursor

@@ -239,7 +239,7 @@ func writeInstanceRecords(r *judge.InstanceRecord, emit func(*statev1.Record) er
 		rec.CreatedAt, rec.OffModel, rec.Awaiting = in.CreatedAt, in.OffModel, in.Awaiting
 		rec.InitRequestId, rec.InitHash, rec.FirstKept = in.InitRequest, in.InitHash, in.History.First
 		rec.TimedOutSeq, rec.Conformance, rec.Rules, rec.Adopted = in.TimedOut, in.Worst, in.Rules, in.Adopted
-		rec.Rows, rec.Order = in.Rows.Record, in.InstanceOrderState.Record()
+		rec.Rows, rec.Order = in.Rows.Record, in.StepReorderingState.Record()
 		rec.Rounds = []byte(in.Rounds)
 		rec.Involved = in.Deviations
 		in.Run.AddToRecord(rec)
@@ -650,7 +650,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *ju
 			Seq: r.GetSeq(), State: r.GetState(), History: steps, OffModel: r.GetOffModel(), Awaiting: r.GetAwaiting(),
 			InitRequest: r.GetInitRequestId(), InitHash: r.GetInitHash(), TimedOut: r.GetTimedOutSeq(),
 			Worst: r.GetConformance(), Rules: r.GetRules(), Adopted: r.GetAdopted(),
-			Rows: rows.Keys{Record: r.GetRows()}, InstanceOrderState: recordstore.RestoreOrderState(r.GetOrder()),
+			Rows: rows.Keys{Record: r.GetRows()}, StepReorderingState: recordstore.RestoreOrderState(r.GetOrder()),
 			Deviations: r.GetInvolved(), Rounds: rounds.Log(r.GetRounds()),
 		}
 	}

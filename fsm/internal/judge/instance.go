@@ -68,7 +68,7 @@ type Instance struct {
 	// Rounds says in which rounds (numbered periods of a relay's reading) the last steps were delivered from outboxes. After a failover of
 	// an outbox's database, that tells which steps belong to commits that the database has lost.
 	Rounds rounds.Log
-	InstanceOrderState
+	StepReorderingState
 	// InitRequest and InitHash are the id and the hash of the request that began the instance. They are kept as long as the instance lives,
 	// so that a late retry cannot begin it again.
 	InitRequest string

@@ -15,12 +15,12 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// InstanceOrderState is the part of an instance that lets a late step get its rank, and that records what is unproved about the history.
+// StepReorderingState is the part of an instance that lets a late step get its rank, and that records what is unproved about the history.
 // The zero value describes a short instance whose steps have all arrived in order.
 //
 // The step Instance.Seq - Behind always has the highest rank, and has led to the state of the instance. If an order begins, then pack
 // arrives, and then an earlier pay, Seq is 3 and Behind is 1: the latest step is pack, with seq 2.
-type InstanceOrderState struct {
+type StepReorderingState struct {
 	// Behind is the sequence number of the step that arrived last, less that of the step that happened last.
 	Behind uint64
 	// OrderUnknown is set while a fault of the instance is excused only because the order of its steps is not proved: a step was ranked
@@ -43,7 +43,7 @@ func (in *Instance) Latest() uint64 { return in.Seq - in.Behind }
 
 // Record returns what the instance keeps about the order of its steps as the message in which that is stored, or nil if o is the zero
 // value.
-func (o *InstanceOrderState) Record() *statev1.OrderRecord {
+func (o *StepReorderingState) Record() *statev1.OrderRecord {
 	inOrder := o.Behind == 0 && !o.OrderUnknown && o.ExactSince == 0 && o.Credit == SearchCredit{}
 	if inOrder && len(o.Saved) == 0 && o.Possible == nil {
 		return nil

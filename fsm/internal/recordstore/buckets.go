@@ -161,9 +161,9 @@ func (f BucketFlags) Has(o BucketFlags) bool { return f&o != 0 }
 // FlagOfDeadline returns the flag of the buckets whose instances have a deadline of the given kind.
 func FlagOfDeadline(k judge.DeadlineKind) BucketFlags { return hasTimeout << k }
 
-// RecordIndexSummary has all that the indexes hold about a record, so that lists and timers can consider a changed record without unpacking
+// IndexedRecordAttributes has all that the indexes hold about a record, so that lists and timers can consider a changed record without unpacking
 // it. The number of its bucket is 0 until a checkpoint assigns one. Its flags are 0 if the identifier has no record.
-type RecordIndexSummary struct {
+type IndexedRecordAttributes struct {
 	BucketKey
 	recordIndexFields
 	Incarnation, Seq uint64
@@ -171,9 +171,9 @@ type RecordIndexSummary struct {
 
 // summarize returns what the indexes are to hold about the record r, which must have an instance, and a time before which that instance has
 // no deadline. version is the instance's specification version, and level the feature level.
-func summarize(version *judge.SpecVersionState, r *judge.InstanceRecord, level uint32) (s RecordIndexSummary, soonest int64) {
+func summarize(version *judge.SpecVersionState, r *judge.InstanceRecord, level uint32) (s IndexedRecordAttributes, soonest int64) {
 	in := r.Live
-	s = RecordIndexSummary{BucketKey{Spec: in.Spec, State: in.State, Flags: IsLive}, indexedFieldsOf(r, 0), in.Incarnation, in.Seq}
+	s = IndexedRecordAttributes{BucketKey{Spec: in.Spec, State: in.State, Flags: IsLive}, indexedFieldsOf(r, 0), in.Incarnation, in.Seq}
 	s.Flags |= BucketFlags(judge.FlagIf(in.OffModel, uint64(IsOffModel)) | judge.FlagIf(in.Overdue(), uint64(IsOverdue)) |
 		judge.FlagIf(s.Due != machine.NoDeadline, uint64(HasRuleDeadline)))
 	s.Flags |= BucketFlags(judge.FlagIf(in.HasFindings(), uint64(HasFindings)))

@@ -103,7 +103,7 @@ type CacheEntry struct {
 	// SoonestDeadline is a time before which the instance has no deadline, so that timers can skip the record. It and Summary, which has
 	// what the indexes will hold about the record, are valid only while the record is changed.
 	SoonestDeadline int64
-	Summary         RecordIndexSummary
+	Summary         IndexedRecordAttributes
 	Key             machine.Key
 	Open            *judge.InstanceRecord
 	// Packed is the packed record, or the head of a long one. It is empty if there is no record, or if the record has changed since it was
@@ -332,14 +332,14 @@ func (rc *RecordCache) finishChange(c *CacheEntry, version *judge.SpecVersionSta
 		c.changed, rc.Changed = true, append(rc.Changed, c)
 		rc.ChangedSize += c.size
 	}
-	c.Summary, c.SoonestDeadline, c.finished = RecordIndexSummary{}, machine.NoDeadline, false
+	c.Summary, c.SoonestDeadline, c.finished = IndexedRecordAttributes{}, machine.NoDeadline, false
 	if r := c.Open; r != nil && r.Live != nil {
 		c.Summary, c.SoonestDeadline = summarize(version, r, level)
 		if c.finished = c.openSize+c.borrowed <= largeBytes && version.HasJustFinished(r.Live); c.finished {
 			rc.close(c)
 		}
 	} else if r != nil {
-		c.Summary = RecordIndexSummary{BucketKey: BucketKey{Spec: r.Spec, Flags: isTombstone}, recordIndexFields: indexedFieldsOf(r, 0)}
+		c.Summary = IndexedRecordAttributes{BucketKey: BucketKey{Spec: r.Spec, Flags: isTombstone}, recordIndexFields: indexedFieldsOf(r, 0)}
 		rc.addExpiry(c.Summary.expiry(c.Key))
 		rc.close(c) // an open tombstone may keep the memory of its former instance alive
 	} else {

@@ -136,7 +136,7 @@ func appendPacked(b []byte, r *judge.InstanceRecord, o *segmentDirectory) []byte
 	}
 	var order *statev1.OrderRecord
 	if in != nil {
-		order = in.InstanceOrderState.Record()
+		order = in.StepReorderingState.Record()
 		flags |= packedLive | byte(judge.FlagIf(in.Run != nil, packedRunState)|judge.FlagIf(in.Rules != nil, packedRules)|
 			judge.FlagIf(in.Rows.Record != nil || order != nil || in.Deviations != nil, packedExtra))
 		flags |= byte(judge.FlagIf(in.Rounds != "", packedExtra))
@@ -496,7 +496,7 @@ func unpackTail(d *RecordDecoder, r *judge.InstanceRecord, flags byte) {
 		r.Lost, r.PrunedIn = rest.GetLost(), rest.GetState()
 		*r.MissingSteps() = rest.GetMissing()
 		if r.SetEarlierVersions(rest.GetEarlier()); r.Live != nil {
-			r.Live.Rows.Record, r.Live.InstanceOrderState = rest.GetRows(), RestoreOrderState(rest.GetOrder())
+			r.Live.Rows.Record, r.Live.StepReorderingState = rest.GetRows(), RestoreOrderState(rest.GetOrder())
 			r.Live.Deviations = rest.GetInvolved()
 			r.Live.Rounds = rounds.Log(rest.GetRounds())
 		}
@@ -505,8 +505,8 @@ func unpackTail(d *RecordDecoder, r *judge.InstanceRecord, flags byte) {
 
 // RestoreOrderState converts r, which may be nil, from the stored form to what an instance keeps to put late steps in order, such as its
 // saved states and possible deviations.
-func RestoreOrderState(r *statev1.OrderRecord) judge.InstanceOrderState {
-	return judge.InstanceOrderState{
+func RestoreOrderState(r *statev1.OrderRecord) judge.StepReorderingState {
+	return judge.StepReorderingState{
 		Behind: r.GetBehind(), OrderUnknown: r.GetUnknown(), Saved: r.GetSaved(), Possible: r.GetPossible(), ExactSince: r.GetExactSince(),
 		Credit: judge.SearchCredit{FullAt: r.GetSearchesPaidAt(), DueInPause: r.GetSearchesInPause()},
 	}

@@ -161,7 +161,7 @@ type IndexEntry struct {
 
 // appendIndexValue appends the value that an instance has in the indexes by last step and by deadline: its incarnation, its sequence
 // number, its age at its last step and, if its bucket is a catch-all, its state.
-func appendIndexValue(b []byte, s *RecordIndexSummary, catchAll bool) []byte {
+func appendIndexValue(b []byte, s *IndexedRecordAttributes, catchAll bool) []byte {
 	b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, s.Incarnation), s.Seq), s.At-s.CreatedAt)
 	if catchAll {
 		b = append(b, s.State...)

@@ -48,7 +48,7 @@ type recordWrite struct {
 	segments *CachedSegments
 	// summary has the values under which the indexes are to list the record after this write; its bucket is chosen when the batch is
 	// prepared. before has the values under which they list it so far.
-	summary RecordIndexSummary
+	summary IndexedRecordAttributes
 	before  recordIndexFields
 	// ended is set if an instance of the identifier was removed since the record was last written. An erasure must then clear the record's
 	// older values from the store's files too.
@@ -124,7 +124,7 @@ func (w *WriteBack) Finish() {
 			rc.updateSizes(c)
 		}
 		if c.stored = w.changes[i].summary.recordIndexFields; !c.changedAgain {
-			c.changed, c.ended, c.Summary = false, false, RecordIndexSummary{}
+			c.changed, c.ended, c.Summary = false, false, IndexedRecordAttributes{}
 			rc.ChangedSize -= c.size
 			if c.finished && c.Open == nil {
 				rc.evict(c)

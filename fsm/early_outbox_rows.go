@@ -15,7 +15,7 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// outboxRowWaiter decides whether a row of an outbox must wait for the other sources of its specification, and where: in its table, from
+// earlyOutboxRowHandler decides whether a row of an outbox must wait for the other sources of its specification, and where: in its table, from
 // which the relay sends it again, or in the shard as a held step. It has no state of its own.
 //
 // A row that lacks its instance or a cause stays in its table while another source is behind, which costs the shard no memory. So does the
@@ -27,19 +27,19 @@ import (
 //
 // For example, "ship, at 10:03" of an unknown order arrives from the warehouse's outbox while that of billing is behind, and is held. Then
 // billing's "pay, at 10:01" is held too. Once both outboxes are read past 10:01, pay adopts the order, and ship follows.
-type outboxRowWaiter struct {
+type earlyOutboxRowHandler struct {
 	shard *Shard
 	entry *machine.EntryInfo
 }
 
-func (s *Shard) outboxRowWaiter() outboxRowWaiter {
-	return outboxRowWaiter{shard: s, entry: &s.machine.EntryInfo}
+func (s *Shard) earlyOutboxRows() earlyOutboxRowHandler {
+	return earlyOutboxRowHandler{shard: s, entry: &s.machine.EntryInfo}
 }
 
 // holdOrRefuse checks whether a new request is an outbox row that must wait for other sources. If so, it holds the row, or refuses it so
 // that the relay sends it again, and returns the response and true. Otherwise it may first let an earlier held row adopt the instance, so
 // the caller must load the instance's record again. rec may be nil.
-func (g outboxRowWaiter) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *statev1.Step) (res Result, waits bool) {
+func (g earlyOutboxRowHandler) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *statev1.Step) (res Result, waits bool) {
 	others, o := otherSourcesOf(c), c.GetObservation()
 	if others == typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED || g.entry.Level < feature.OutboxesWait {
 		return res, false
@@ -87,7 +87,7 @@ func outrunsOtherOutbox(in *judge.Instance, r *typesv1.Reading) bool {
 
 // beginsSurely reports whether an outbox row can start its unknown instance without a guess, so that it need not wait for earlier steps
 // from other sources. A row that may adopt can do so only if the instance must be new, or if its version is not installed.
-func (g outboxRowWaiter) beginsSurely(key Key, c *statev1.Step) bool {
+func (g earlyOutboxRowHandler) beginsSurely(key Key, c *statev1.Step) bool {
 	if !adopts(c) {
 		return mayBegin(c.GetObservation())
 	}
@@ -96,7 +96,7 @@ func (g outboxRowWaiter) beginsSurely(key Key, c *statev1.Step) bool {
 }
 
 // versionToBegin returns the version of the specification with which the row c would begin its instance, or nil if the shard lacks it.
-func (g outboxRowWaiter) versionToBegin(key Key, c *statev1.Step) *judge.SpecVersionState {
+func (g earlyOutboxRowHandler) versionToBegin(key Key, c *statev1.Step) *judge.SpecVersionState {
 	o := c.GetObservation()
 	version, _ := g.shard.versionForNewInstance(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
 	return version
@@ -104,24 +104,24 @@ func (g outboxRowWaiter) versionToBegin(key Key, c *statev1.Step) *judge.SpecVer
 
 // canHoldMore reports whether the shard can hold one more outbox row for an identifier. Such rows may use half of the memory for held
 // steps. A namespace may use only a quarter of what is still free of that half, so that each further namespace finds some capacity.
-func (g outboxRowWaiter) canHoldMore(key Key) bool {
+func (g earlyOutboxRowHandler) canHoldMore(key Key) bool {
 	left := MaxHeldBytes/2 - max(g.shard.heldBytes, g.shard.heldCount*minHeldStepBytes)
 	return g.shard.hasSpareHolds(key) && g.shard.heldByNamespace[key.Namespace] < left/4
 }
 
 // contenders returns the held outbox rows of an identifier that wait to adopt its instance, the earliest first. Only one of them will.
-func (g outboxRowWaiter) contenders(key Key) []heldStep {
+func (g earlyOutboxRowHandler) contenders(key Key) []heldStep {
 	return slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return !st.waitsToAdopt() })
 }
 
 // heldByTime returns a new list of the held steps of an identifier, sorted by when they happened.
-func (g outboxRowWaiter) heldByTime(key Key) []heldStep {
+func (g earlyOutboxRowHandler) heldByTime(key Key) []heldStep {
 	return slices.SortedStableFunc(slices.Values(g.shard.heldStepsOf(key).all()), func(a, b heldStep) int { return cmp.Compare(a.happened(), b.happened()) })
 }
 
 // adoptByFirst applies the held outbox rows that wait to adopt an unknown instance, the earliest first, until one has adopted it. The
 // identifier's other held steps follow in the order of their times. It returns the steps that were stored.
-func (g outboxRowWaiter) adoptByFirst(key Key) (took []StepRef) {
+func (g earlyOutboxRowHandler) adoptByFirst(key Key) (took []StepRef) {
 	for list := g.contenders(key); len(list) > 0 && g.shard.loadRecord(key).Instance() == nil; list = g.contenders(key) {
 		first := g.firstContender(key, list)
 		g.shard.setHeld(key, slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return st.cmd == first.cmd }))
@@ -134,7 +134,7 @@ func (g outboxRowWaiter) adoptByFirst(key Key) (took []StepRef) {
 // firstContender chooses the held outbox row that is to adopt an instance, from a list that is sorted by time. That is the earliest row,
 // unless the first row of another outbox is within the clock tolerance of it, and comes before it by the specification. The choice matters,
 // since no replay corrects an adoption.
-func (g outboxRowWaiter) firstContender(key Key, list []heldStep) heldStep {
+func (g earlyOutboxRowHandler) firstContender(key Key, list []heldStep) heldStep {
 	first, version := list[0], g.versionToBegin(key, list[0].cmd)
 	if version == nil {
 		return first
@@ -168,7 +168,7 @@ func adoptionDistance(version *judge.SpecVersionState, a, b *statev1.Step) int {
 
 // anyAdoptionDue reports whether the held outbox rows of some identifier are about to adopt its instance, since the watermarks in h have
 // passed the earliest of them.
-func (g outboxRowWaiter) anyAdoptionDue(h Horizon) (due bool) {
+func (g earlyOutboxRowHandler) anyAdoptionDue(h Horizon) (due bool) {
 	g.shard.held.Scan(func(held *heldSteps) bool {
 		due = slices.ContainsFunc(held.steps, heldStep.waitsToAdopt) && !g.shard.sourcesAreBehind(held.key, h) &&
 			held.firstEnd().at <= g.entry.Now+int64(minSourceHold)
