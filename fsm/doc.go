@@ -28,7 +28,8 @@
 //   - Dry runs: a [Trial] is one, [Tried] its result for a stored instance, [Difference] a changed verdict, and [Checked] a step of an event
 //     log that is not ok.
 //   - Migrations: a [Move] is the result for one instance. An Heir is the successor version of a lazy migration.
-//   - Deviations: [Impacts] reads the affected instances and releases of one, and a [Census] counts and samples those instances.
+//   - Deviations: [Impacts] reads the affected instances and releases of one, and a [Census] counts and samples those instances. A
+//     [DeviationCount] is the number of steps with one.
 //   - [LossSearch] finds the instances with lost commits. [Activity] has counters for metrics. An [ErasureMark] is the progress of erasures.
 //   - A name that ends in Result is the result of a command: [DropResult] of dropping a version, and [ModeResult] of setting a model's mode.
 //     A name that ends in View is a copy for readers: a [RuleView] of a rule with its counts, and an [OverflowView] of the sum of the

@@ -392,8 +392,9 @@ func (s *Shard) recordIfContradicts(rec *judge.InstanceRecord, c *statev1.Step) 
 	return true
 }
 
-// dropObservation counts an observation that is not judged, and returns the response. The parameter why is the reason, which the response
-// gives as its effect. An observation that is out of order also becomes a missing step of its instance. rec may be nil.
+// dropObservation counts an observation that is not judged, and returns the response. The response tells the sender the reason, which is
+// given in why. If the reason is that the observation came too late to get its rank, it also becomes a missing step of its instance. rec
+// may be nil.
 func (s *Shard) dropObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.ObservationEffect) Result {
 	s.countDropped(key, rec, c, why)
 	if why == judge.EffectOutOfOrder && rec.Instance() != nil {

@@ -141,7 +141,7 @@ func (s *Shard) refuseIfNotOwned(cmd *statev1.Command) *Error {
 	err := s.checkOwned(KeyOf(key))
 	if err != nil && s.machine.LastErasure.Number != 0 {
 		// The refused log entry may name an erased instance, which the shard cannot tell for an identifier that it does not own. So the
-		// entry counts as the last one that may still name something erased.
+		// shard remembers the entry's index: the Raft log must be cut up to there before no file has the erased identifier.
 		s.machine.LastErasure.Index = s.machine.Index
 	}
 	return err

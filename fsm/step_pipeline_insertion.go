@@ -322,9 +322,9 @@ func stepsAfterSavedState(saved *statev1.SavedState) judge.OvertakenSteps {
 }
 
 // fallBack returns the next best insertion point for a step that could not go to the one that was tried. No point comes twice, and the last
-// resorts (the end of the history, or no step beside one of the same event) never fail, so the attempts end. req has its original order
-// evidence. fallBack may change the instance: it may remove a missing step that has arrived, or make an adoption final, so that no later
-// beginning replaces it.
+// resorts never fail, so the attempts end: the step goes to the end of the history, or is left out if a stored step tells of the same
+// event. req has its original order evidence. fallBack may change the instance: it may remove a missing step that has arrived, or decide
+// that an adopted instance stays adopted even if its true beginning still arrives.
 func (p *stepPipeline) fallBack(tried insertionPoint, req judge.StepRequest) insertionPoint {
 	next := tried
 	switch tried.kind {

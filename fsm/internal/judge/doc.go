@@ -34,7 +34,8 @@
 //     excused if a missing step or an unproved order would explain it. An excused fault is a possible deviation or unchecked, and no
 //     finding.
 //   - The rule state of an instance is what its rules remember, such as totals and open deadlines.
-//   - A report is an event in a shard's feed, from which users hear of findings. A line is a row in the list of deviations that they see.
+//   - A sender has a backlog while it catches up on steps that happened long ago. A report is an event in a shard's feed, from which users
+//     hear of findings. A line is a row in the list of deviations that they see.
 //   - The transition timeout is the limit that a specification sets on the time between two steps. An instance on an event clock comes from
 //     an event log: its deadlines pass by the event times of its steps, and not by the cluster's clock.
 //   - A replay judges steps of a history again, in a draft (a copy) of the instance, and counts and reports nothing. It begins at a saved

@@ -184,8 +184,9 @@ func (in *Instance) savedStatesWithin(rank uint64, inReach func(*statev1.SavedSt
 	return list
 }
 
-// maxAgainstTimes limits how many earlier decisions a search for another order reconsiders at first. If at most this many nearby steps were
-// ranked later than their times say, its first replay begins before them. With more, it begins at the nearest saved state.
+// maxAgainstTimes limits how far back the first replay of a search for another order begins. An earlier search may have ranked some of the
+// last steps against their event times, to avoid a fault. If there are at most this many, the replay begins before them, since that reason
+// may have gone. With more, it begins at the last saved state before the step that has changed.
 const maxAgainstTimes = 8
 
 // nearestSavedState picks the saved state, among bases, at which a search for another order first tries to judge the steps from a rank on.

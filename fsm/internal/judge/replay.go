@@ -45,8 +45,8 @@ type replayProgress struct {
 	hasAllCauses bool
 }
 
-// A ownAndImpliedSeq has the sequence numbers of the steps that one request has stored in a history: the step that it asked for, and possibly an
-// implied step before that. The two move together when the order changes.
+// An ownAndImpliedSeq has the sequence numbers of the steps that one request has stored in a history: the step that it asked for, and
+// possibly an implied step before that. The two move together when the order changes.
 type ownAndImpliedSeq struct {
 	// seq is the sequence number of the step that the request asked for, and impliedSeq that of the implied step before it, or 0.
 	seq, impliedSeq uint64
