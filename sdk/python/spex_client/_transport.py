@@ -1,5 +1,6 @@
 """HTTP requests to the nodes."""
 
+import codecs
 import json
 import math
 import os
@@ -26,6 +27,9 @@ TOO_LARGE = "TOO_LARGE"
 UNSERVED = {"UNAVAILABLE", "NO_LEADER", "NOT_LEADER", "WRONG_TARGET", "GROUP_HALTED"}
 
 _sockets: WeakSet[socket.socket] = WeakSet()
+
+# Otherwise the thread that sends imports this codec, which fails if gevent patches the process meanwhile.
+codecs.lookup("idna")
 
 
 def _disconnect_child() -> None:

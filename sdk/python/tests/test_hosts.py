@@ -200,6 +200,20 @@ class JobTest(GatewayTest):
             service.sell()""")
         self.assert_paid(5)
 
+    def test_the_thread_that_sends_imports_nothing(self) -> None:
+        """If gevent patches the process during such an import, the thread cannot release the lock of the module."""
+        self.run_python("""
+            import sys, threading, service
+            imported = []
+            def note(event, args):
+                if event == "import" and threading.current_thread() is not threading.main_thread():
+                    imported.append(args[0])
+            sys.addaudithook(note)
+            service.sell()
+            assert service.spex.close(600)
+            assert not imported, imported""")
+        self.assert_paid(1)
+
     def test_steps_after_close_and_after_the_exit_handler_arrive(self) -> None:
         self.run_python("""
             import atexit
