@@ -319,8 +319,8 @@ func (s *Shard) heldResponse(rec *judge.InstanceRecord, key Key, st heldStep) *S
 type causeStatus struct {
 	// missing has the request ids of the causes that have not arrived. spec.Initialisation stands for the beginning of the instance.
 	missing []string
-	// arrived has the sequence numbers of the causes that have arrived. latest is that of the cause that happened last, or 0 if none is
-	// known.
+	// arrived has the sequence numbers of the causes that have arrived. latest is the sequence number of the cause that happened last, or
+	// 0 if none is known.
 	arrived []uint64
 	latest  uint64
 	// gone is the request id of a cause that belongs to an instance which no longer exists, and is empty if there is none.

@@ -65,8 +65,8 @@ type StepResult struct {
 	// lost a finding because of it. They are pointers so that results can be compared with ==.
 	released  *[]StepRef
 	withdrawn *[]uint64
-	// Index is the index of the log entry that first applied the request. If the request window no longer has the request, it is that of
-	// the newest applied entry.
+	// Index is the index of the log entry that first applied the request. If the request window no longer has the request, Index names the
+	// newest applied entry.
 	Index uint64
 }
 

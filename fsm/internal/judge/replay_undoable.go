@@ -39,8 +39,8 @@ type undoFrame struct {
 	state    string
 	rules    *statev1.RuleState
 	possible *statev1.Possibilities
-	// latestSeq is the sequence number of the instance's latest step before the request was judged. timedOut is that of the last step after
-	// which the transition timeout had been reported, or 0.
+	// latestSeq is the sequence number of the instance's latest step before the request was judged. timedOut is the sequence number of the
+	// last step after which the transition timeout had been reported, or 0.
 	latestSeq, timedOut uint64
 	historyHash         uint64
 	// findings is the number of findings that the replay had before the request was judged. Undoing the request drops the later ones.

@@ -10,9 +10,9 @@ import (
 	"github.com/spexio/spex/fsm/chunks"
 )
 
-// List is a list that grows at the end and shrinks at the front, and whose older elements may lie in stored segments. Its elements are
-// those of the segments, in the order of their numbers, followed by the recent ones, which are always in memory. All segments have the same
-// length, and keep their numbers when elements are dropped. The zero value is an empty list.
+// List is a list that grows at the end and shrinks at the front, and whose older elements may lie in stored segments. The segments come
+// first, in the order of their numbers. The recent elements follow, and are always in memory. All segments have the same length, and keep
+// their numbers when elements are dropped. The zero value is an empty list.
 //
 // For example, Cut(16, 4, write) on a history of 70 steps writes the segments 0 to 3, and leaves a rest of 6 steps. After Join, the rest
 // has 70 elements again. At(69) reads nothing, and At(20) reads segment 1, once.
