@@ -268,6 +268,9 @@ const (
 	OwnNames = 13
 	// EarlierRivals: a new fault is not proved by the recent steps alone if an earlier step may change places with its step.
 	EarlierRivals = 13
+	// ListedOnce: an unchecked finding says whether an adoption, other unseen steps or a possible deviation already stand for it in the
+	// list of deviations. A field that the step lacks is blamed before the unknown past.
+	ListedOnce = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

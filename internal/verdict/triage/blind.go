@@ -54,6 +54,8 @@ const (
 	LostCommit     = "lost_commit"
 	Restored       = "restored"
 	Unsettled      = "unsettled"
+	Adoption       = "adoption"
+	Unseen         = "unseen"
 )
 
 // Incomplete returns the first blind spot which says that the list itself may lack deviations or show them in a wrong state, such as a

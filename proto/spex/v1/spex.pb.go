@@ -7253,8 +7253,18 @@ type BlindSpot struct {
 	Possible *v1.PossibleDeviation `protobuf:"bytes,1300,opt,name=possible,proto3" json:"possible,omitempty"`
 	// Between nodes only: when steps of unknown instances were lost, as pairs of a minute since 1970 and a count.
 	UnmarkedCourse []int64 `protobuf:"varint,1310,rep,packed,name=unmarked_course,json=unmarkedCourse,proto3" json:"unmarked_course,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The fields from here on make a row of a list. A server of an earlier release leaves them unset. title says in a few words what
+	// was not checked, without a count.
+	Title string `protobuf:"bytes,1400,opt,name=title,proto3" json:"title,omitempty"`
+	// Which of five things there is to do: "wait", "send", "report", "specification" or "accept". advice says how, in one sentence.
+	Task   string `protobuf:"bytes,1401,opt,name=task,proto3" json:"task,omitempty"`
+	Advice string `protobuf:"bytes,1402,opt,name=advice,proto3" json:"advice,omitempty"`
+	// When the cluster received the first case, or since when the condition holds. Unset if that is not known.
+	FirstTime *timestamppb.Timestamp `protobuf:"bytes,1403,opt,name=first_time,json=firstTime,proto3" json:"first_time,omitempty"`
+	// For a possible deviation: as in DeviationInfo, but it counts instances.
+	Course        []int64 `protobuf:"varint,1404,rep,packed,name=course,proto3" json:"course,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BlindSpot) Reset() {
@@ -7458,6 +7468,41 @@ func (x *BlindSpot) GetPossible() *v1.PossibleDeviation {
 func (x *BlindSpot) GetUnmarkedCourse() []int64 {
 	if x != nil {
 		return x.UnmarkedCourse
+	}
+	return nil
+}
+
+func (x *BlindSpot) GetTitle() string {
+	if x != nil {
+		return x.Title
+	}
+	return ""
+}
+
+func (x *BlindSpot) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *BlindSpot) GetAdvice() string {
+	if x != nil {
+		return x.Advice
+	}
+	return ""
+}
+
+func (x *BlindSpot) GetFirstTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FirstTime
+	}
+	return nil
+}
+
+func (x *BlindSpot) GetCourse() []int64 {
+	if x != nil {
+		return x.Course
 	}
 	return nil
 }
@@ -12949,7 +12994,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\fOverdueEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01B\r\n" +
-	"\v_beginnings\"\x8f\x06\n" +
+	"\v_beginnings\"\xa9\a\n" +
 	"\tBlindSpot\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x12\n" +
@@ -12978,7 +13023,18 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\bpossible\x18\x94\n" +
 	" \x01(\v2 .spex.types.v1.PossibleDeviationR\bpossible\x12(\n" +
 	"\x0funmarked_course\x18\x9e\n" +
-	" \x03(\x03R\x0eunmarkedCourse\"\xcf\x04\n" +
+	" \x03(\x03R\x0eunmarkedCourse\x12\x15\n" +
+	"\x05title\x18\xf8\n" +
+	" \x01(\tR\x05title\x12\x13\n" +
+	"\x04task\x18\xf9\n" +
+	" \x01(\tR\x04task\x12\x17\n" +
+	"\x06advice\x18\xfa\n" +
+	" \x01(\tR\x06advice\x12:\n" +
+	"\n" +
+	"first_time\x18\xfb\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\tfirstTime\x12\x17\n" +
+	"\x06course\x18\xfc\n" +
+	" \x03(\x03R\x06course\"\xcf\x04\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12\x1a\n" +
 	"\breporter\x18\x02 \x01(\tR\breporter\x12\x1a\n" +
@@ -13889,180 +13945,181 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	73,  // 160: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
 	145, // 161: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
 	162, // 162: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
-	141, // 163: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	142, // 164: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	143, // 165: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	167, // 166: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	153, // 167: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	145, // 168: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	145, // 169: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	169, // 170: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	82,  // 171: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	155, // 172: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	73,  // 173: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	61,  // 174: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	145, // 175: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	145, // 176: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	170, // 177: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	145, // 178: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	75,  // 179: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	152, // 180: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	145, // 181: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	145, // 182: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	81,  // 183: spex.v1.DeviationInfo.nearby_losses:type_name -> spex.v1.NearbyLoss
-	145, // 184: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	167, // 185: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	145, // 186: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	57,  // 187: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	84,  // 188: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	84,  // 189: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	167, // 190: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	57,  // 191: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	167, // 192: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	171, // 193: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	145, // 194: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	145, // 195: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	145, // 196: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	167, // 197: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	57,  // 198: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	89,  // 199: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	91,  // 200: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	92,  // 201: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	167, // 202: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	145, // 203: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	145, // 204: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 205: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	167, // 206: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 207: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	96,  // 208: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	94,  // 209: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	95,  // 210: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	80,  // 211: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	41,  // 212: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	102, // 213: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	100, // 214: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	80,  // 215: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	79,  // 216: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	76,  // 217: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	77,  // 218: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	74,  // 219: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	77,  // 220: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	78,  // 221: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	99,  // 222: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
-	144, // 223: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
-	172, // 224: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	173, // 225: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	101, // 226: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	145, // 227: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	157, // 228: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	145, // 229: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	168, // 230: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	174, // 231: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	175, // 232: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 233: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	176, // 234: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	105, // 235: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	104, // 236: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	106, // 237: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	106, // 238: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	145, // 239: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	108, // 240: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	109, // 241: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	145, // 242: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	168, // 243: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	168, // 244: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
-	112, // 245: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	112, // 246: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	168, // 247: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	168, // 248: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
-	112, // 249: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 250: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	168, // 251: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	117, // 252: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	117, // 253: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	117, // 254: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	118, // 255: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	109, // 256: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 257: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	168, // 258: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	131, // 259: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 260: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 261: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 262: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 263: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	30,  // 264: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	38,  // 265: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	40,  // 266: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	43,  // 267: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 268: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	45,  // 269: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	22,  // 270: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	24,  // 271: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
-	47,  // 272: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	49,  // 273: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	51,  // 274: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	54,  // 275: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	56,  // 276: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	59,  // 277: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	64,  // 278: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	67,  // 279: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	69,  // 280: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	71,  // 281: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	83,  // 282: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	86,  // 283: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	88,  // 284: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	93,  // 285: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	103, // 286: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	110, // 287: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	113, // 288: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	115, // 289: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	119, // 290: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	121, // 291: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	123, // 292: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	125, // 293: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	127, // 294: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	129, // 295: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 296: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 297: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	21,  // 298: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	20,  // 299: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	37,  // 300: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	39,  // 301: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	42,  // 302: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	44,  // 303: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 304: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	46,  // 305: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	26,  // 306: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	25,  // 307: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
-	48,  // 308: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	50,  // 309: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	53,  // 310: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	55,  // 311: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	58,  // 312: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	60,  // 313: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	66,  // 314: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	68,  // 315: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	70,  // 316: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	98,  // 317: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	85,  // 318: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	87,  // 319: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	90,  // 320: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	97,  // 321: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	107, // 322: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	111, // 323: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	114, // 324: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	116, // 325: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	120, // 326: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	122, // 327: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	124, // 328: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	126, // 329: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	128, // 330: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	130, // 331: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	296, // [296:332] is the sub-list for method output_type
-	260, // [260:296] is the sub-list for method input_type
-	260, // [260:260] is the sub-list for extension type_name
-	260, // [260:260] is the sub-list for extension extendee
-	0,   // [0:260] is the sub-list for field type_name
+	145, // 163: spex.v1.BlindSpot.first_time:type_name -> google.protobuf.Timestamp
+	141, // 164: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	142, // 165: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	143, // 166: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	167, // 167: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	153, // 168: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	145, // 169: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	145, // 170: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	169, // 171: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	82,  // 172: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	155, // 173: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	73,  // 174: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	61,  // 175: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	145, // 176: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	145, // 177: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	170, // 178: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	145, // 179: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	75,  // 180: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	152, // 181: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	145, // 182: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	145, // 183: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	81,  // 184: spex.v1.DeviationInfo.nearby_losses:type_name -> spex.v1.NearbyLoss
+	145, // 185: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	167, // 186: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	145, // 187: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	57,  // 188: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	84,  // 189: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	84,  // 190: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	167, // 191: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	57,  // 192: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	167, // 193: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	171, // 194: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	145, // 195: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	145, // 196: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	145, // 197: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	167, // 198: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	57,  // 199: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	89,  // 200: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	91,  // 201: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	92,  // 202: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	167, // 203: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	145, // 204: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	145, // 205: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 206: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	167, // 207: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 208: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	96,  // 209: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	94,  // 210: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	95,  // 211: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	80,  // 212: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	41,  // 213: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	102, // 214: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	100, // 215: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	80,  // 216: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	79,  // 217: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	76,  // 218: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	77,  // 219: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	74,  // 220: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	77,  // 221: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	78,  // 222: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	99,  // 223: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
+	144, // 224: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
+	172, // 225: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	173, // 226: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	101, // 227: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	145, // 228: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	157, // 229: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	145, // 230: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	168, // 231: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	174, // 232: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	175, // 233: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 234: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	176, // 235: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	105, // 236: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	104, // 237: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	106, // 238: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	106, // 239: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	145, // 240: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	108, // 241: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	109, // 242: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	145, // 243: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	168, // 244: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	168, // 245: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
+	112, // 246: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	112, // 247: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	168, // 248: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	168, // 249: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
+	112, // 250: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 251: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	168, // 252: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	117, // 253: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	117, // 254: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	117, // 255: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	118, // 256: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	109, // 257: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 258: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	168, // 259: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	131, // 260: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 261: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 262: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 263: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 264: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	30,  // 265: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	38,  // 266: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	40,  // 267: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	43,  // 268: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 269: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	45,  // 270: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 271: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	24,  // 272: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
+	47,  // 273: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	49,  // 274: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	51,  // 275: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	54,  // 276: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	56,  // 277: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	59,  // 278: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	64,  // 279: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	67,  // 280: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	69,  // 281: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	71,  // 282: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	83,  // 283: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	86,  // 284: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	88,  // 285: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	93,  // 286: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	103, // 287: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	110, // 288: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	113, // 289: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	115, // 290: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	119, // 291: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	121, // 292: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	123, // 293: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	125, // 294: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	127, // 295: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	129, // 296: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 297: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 298: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 299: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 300: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	37,  // 301: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	39,  // 302: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	42,  // 303: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	44,  // 304: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 305: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	46,  // 306: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	26,  // 307: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	25,  // 308: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
+	48,  // 309: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	50,  // 310: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	53,  // 311: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	55,  // 312: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	58,  // 313: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	60,  // 314: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	66,  // 315: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	68,  // 316: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	70,  // 317: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	98,  // 318: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	85,  // 319: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	87,  // 320: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	90,  // 321: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	97,  // 322: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	107, // 323: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	111, // 324: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	114, // 325: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	116, // 326: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	120, // 327: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	122, // 328: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	124, // 329: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	126, // 330: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	128, // 331: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	130, // 332: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	297, // [297:333] is the sub-list for method output_type
+	261, // [261:297] is the sub-list for method input_type
+	261, // [261:261] is the sub-list for extension type_name
+	261, // [261:261] is the sub-list for extension extendee
+	0,   // [0:261] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }

@@ -2453,7 +2453,10 @@ type Finding struct {
 	// which lists all possible causes. It is not stored.
 	CauseAndCure string `protobuf:"bytes,723,opt,name=cause_and_cure,json=causeAndCure,proto3" json:"cause_and_cure,omitempty"`
 	// With revised: no step was late, but the step was part of a purge; see Reading.deletion.
-	Purged        bool `protobuf:"varint,724,opt,name=purged,proto3" json:"purged,omitempty"`
+	Purged bool `protobuf:"varint,724,opt,name=purged,proto3" json:"purged,omitempty"`
+	// For RULE_UNCHECKED, from feature level 13 on: where the list of deviations has this, if not under the rule. "adoption", "unseen" and
+	// "restored" are the kinds of those entries, and "possible" stands for a possible deviation.
+	ListedAs      string `protobuf:"bytes,725,opt,name=listed_as,json=listedAs,proto3" json:"listed_as,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2663,6 +2666,13 @@ func (x *Finding) GetPurged() bool {
 	return false
 }
 
+func (x *Finding) GetListedAs() string {
+	if x != nil {
+		return x.ListedAs
+	}
+	return ""
+}
+
 // PossibleDeviation is a fault that an instance has if its steps are read by version and time, and that another history which fits
 // the evidence avoids. From feature level 12 on.
 type PossibleDeviation struct {
@@ -2683,8 +2693,10 @@ type PossibleDeviation struct {
 	// What may deviate, in the words of the title of a deviation.
 	Title string `protobuf:"bytes,7,opt,name=title,proto3" json:"title,omitempty"`
 	// Why it is not proved, and the one thing that would decide it; a sentence each.
-	Why           string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
-	Remedy        string `protobuf:"bytes,9,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	Why    string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
+	Remedy string `protobuf:"bytes,9,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// The fault at the newest of those steps, in the sentence that a proved deviation has. Empty if that is not known.
+	Explanation   string `protobuf:"bytes,10,opt,name=explanation,proto3" json:"explanation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2778,6 +2790,13 @@ func (x *PossibleDeviation) GetWhy() string {
 func (x *PossibleDeviation) GetRemedy() string {
 	if x != nil {
 		return x.Remedy
+	}
+	return ""
+}
+
+func (x *PossibleDeviation) GetExplanation() string {
+	if x != nil {
+		return x.Explanation
 	}
 	return ""
 }
@@ -2920,8 +2939,11 @@ type RuleCounts struct {
 	// and whether amounts have had the other sign.
 	TowardLimit   bool `protobuf:"varint,30,opt,name=toward_limit,json=towardLimit,proto3" json:"toward_limit,omitempty"`
 	AwayFromLimit bool `protobuf:"varint,31,opt,name=away_from_limit,json=awayFromLimit,proto3" json:"away_from_limit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// How many unchecked findings had listed_as, and how many of these were withdrawn. From feature level 13 on.
+	ListedElsewhere          uint64 `protobuf:"varint,32,opt,name=listed_elsewhere,json=listedElsewhere,proto3" json:"listed_elsewhere,omitempty"`
+	ListedElsewhereWithdrawn uint64 `protobuf:"varint,33,opt,name=listed_elsewhere_withdrawn,json=listedElsewhereWithdrawn,proto3" json:"listed_elsewhere_withdrawn,omitempty"`
+	unknownFields            protoimpl.UnknownFields
+	sizeCache                protoimpl.SizeCache
 }
 
 func (x *RuleCounts) Reset() {
@@ -3029,6 +3051,20 @@ func (x *RuleCounts) GetAwayFromLimit() bool {
 		return x.AwayFromLimit
 	}
 	return false
+}
+
+func (x *RuleCounts) GetListedElsewhere() uint64 {
+	if x != nil {
+		return x.ListedElsewhere
+	}
+	return 0
+}
+
+func (x *RuleCounts) GetListedElsewhereWithdrawn() uint64 {
+	if x != nil {
+		return x.ListedElsewhereWithdrawn
+	}
+	return 0
 }
 
 // SpecificationPart is one of several transition systems that run side by side. All
@@ -5189,7 +5225,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12+\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x1a\n" +
-	"\bliterals\x18\x05 \x03(\tR\bliterals\"\xf2\x06\n" +
+	"\bliterals\x18\x05 \x03(\tR\bliterals\"\x90\a\n" +
 	"\aFinding\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
@@ -5219,7 +5255,8 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"rule_title\x18\xd2\x05 \x01(\tR\truleTitle\x12%\n" +
 	"\x0ecause_and_cure\x18\xd3\x05 \x01(\tR\fcauseAndCure\x12\x17\n" +
-	"\x06purged\x18\xd4\x05 \x01(\bR\x06purged\"\x8d\x02\n" +
+	"\x06purged\x18\xd4\x05 \x01(\bR\x06purged\x12\x1c\n" +
+	"\tlisted_as\x18\xd5\x05 \x01(\tR\blistedAs\"\xaf\x02\n" +
 	"\x11PossibleDeviation\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x129\n" +
 	"\n" +
@@ -5231,7 +5268,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x02id\x18\x06 \x01(\tR\x02id\x12\x14\n" +
 	"\x05title\x18\a \x01(\tR\x05title\x12\x10\n" +
 	"\x03why\x18\b \x01(\tR\x03why\x12\x16\n" +
-	"\x06remedy\x18\t \x01(\tR\x06remedy\"#\n" +
+	"\x06remedy\x18\t \x01(\tR\x06remedy\x12 \n" +
+	"\vexplanation\x18\n" +
+	" \x01(\tR\vexplanation\"#\n" +
 	"\tFailedKey\x12\x16\n" +
 	"\x06values\x18\x01 \x03(\tR\x06values\"\xba\x01\n" +
 	"\bRevision\x12.\n" +
@@ -5240,7 +5279,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"transition\x18\x03 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
 	"transition\x12!\n" +
-	"\fbroken_rules\x18\x04 \x03(\tR\vbrokenRules\"\xd1\x03\n" +
+	"\fbroken_rules\x18\x04 \x03(\tR\vbrokenRules\"\xba\x04\n" +
 	"\n" +
 	"RuleCounts\x12\x16\n" +
 	"\x06passed\x18\x01 \x01(\x04R\x06passed\x12\x16\n" +
@@ -5253,7 +5292,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x10passed_withdrawn\x18\b \x01(\x04R\x0fpassedWithdrawn\x12/\n" +
 	"\x13unchecked_withdrawn\x18\t \x01(\x04R\x12uncheckedWithdrawn\x12!\n" +
 	"\ftoward_limit\x18\x1e \x01(\bR\vtowardLimit\x12&\n" +
-	"\x0faway_from_limit\x18\x1f \x01(\bR\rawayFromLimit\"\xb4\x01\n" +
+	"\x0faway_from_limit\x18\x1f \x01(\bR\rawayFromLimit\x12)\n" +
+	"\x10listed_elsewhere\x18  \x01(\x04R\x0flistedElsewhere\x12<\n" +
+	"\x1alisted_elsewhere_withdrawn\x18! \x01(\x04R\x18listedElsewhereWithdrawn\"\xb4\x01\n" +
 	"\x11SpecificationPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\vtransitions\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\vtransitions\x12#\n" +
