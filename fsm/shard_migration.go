@@ -309,6 +309,7 @@ func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, c
 	if in.TimedOut = 0; s.machine.Level >= feature.EventTime {
 		s.judge.BeginTimeout(to, in)
 	}
+	s.judge.ListOnce(to, in, &rules.Result{State: m.State, Findings: m.Findings})
 	for _, f := range m.Findings {
 		if excuser.ExcusesDeadline(f) {
 			continue

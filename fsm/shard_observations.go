@@ -306,6 +306,7 @@ func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Ste
 	next.Live.InitRequest, next.Live.InitHash = req.ID, req.Hash
 	if req.Effect, req.Cause = judge.EffectBegan, 0; first.Kind == judge.StepAdopted {
 		req.Effect, next.Live.Adopted = judge.EffectAdopted, true
+		s.judge.CountAdoption(next.Live, o.GetMode())
 	}
 	next.Live.Rows.RecordKey(o.GetOnce())
 	next.Live.Rows.Link(o.GetLinks())

@@ -144,6 +144,8 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 				TimeoutUnreported: d.Flags&judge.UncheckedUnreportedTimeout != 0,
 				Excused:           d.Flags&judge.UncheckedExcused != 0,
 				Restored:          d.Flags&judge.UncheckedRestored != 0,
+				Adoption:          d.Flags&judge.UncheckedAdoption != 0,
+				Unseen:            d.Flags&judge.UncheckedUnseen != 0,
 				RestoreTime:       s.restore.Ended,
 				Recovered:         s.restore.recovery != nil,
 			})

@@ -237,6 +237,8 @@ func noteFixed(t *statev1.Topic, fixed int64) {
 // kindOf returns the kind of topic that a report counts for, or "". For a withdrawal it is that of its finding.
 func kindOf(r *spexv1.Report) string {
 	switch {
+	case r.GetFinding().GetListedAs() != "": // it is told as a possible deviation, or is about the unknown past
+		return ""
 	case r.GetFinding() != nil:
 		return findingKinds[r.GetFinding().GetKind()]
 	case r.GetKind() == typesv1.ReportKind_REPORT_KIND_TIMEOUT:

@@ -6,6 +6,7 @@ import (
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/refusal"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -304,4 +305,24 @@ func (r eventTimeCorrection) openerOf(seq uint64) *rules.Opener {
 		}
 	}
 	return o
+}
+
+// CountAdoption counts an instance that an observation in the given mode has just adopted. An instance that is adopted at its own next step
+// belongs to an adoption that is under way, so only an adoption by a state alone dates the count. Below feature.ListedOnce it does nothing.
+func (j *Judge) CountAdoption(in *Instance, mode statev1.Observation_Mode) {
+	if j.Entry.Level < feature.ListedOnce {
+		return
+	}
+	var at int64
+	if mode == statev1.Observation_MODE_SNAPSHOT {
+		at = j.Entry.Now
+	}
+	j.Ledger.CountOne(ledger.OutcomeKey(in.Spec.Namespace, in.Spec.Name, "", ledger.Adopted), at, nil)
+}
+
+// withdrawAdoption takes back the count of an adopted instance, because its beginning has arrived or its source is read again.
+func (j *Judge) withdrawAdoption(in *Instance) {
+	if j.Entry.Level >= feature.ListedOnce {
+		j.Ledger.Withdraw(ledger.OutcomeKey(in.Spec.Namespace, in.Spec.Name, "", ledger.Adopted), 1)
+	}
 }

@@ -53,7 +53,7 @@ func (j *Judge) baseRuleStep(version *SpecVersionState, in *Instance, seq uint64
 		ByEvents: j.Entry.Level >= feature.EventTime, WentLive: req.wentLive,
 	}
 	st.Uncertainty, st.NamesMissingKey = kept.ClockUncertainty(), j.Entry.Level >= feature.Proof
-	st.HeedsLeftOut = j.Entry.Level >= feature.LeftOut
+	st.HeedsLeftOut, st.BlamesOwnFields = j.Entry.Level >= feature.LeftOut, j.Entry.Level >= feature.ListedOnce
 	st.Unranked, st.Terse = kept.IsUninserted(), j.onlyFaultsMatter()
 	st.Sourced, st.BackfillFollows = st.ByEvents && req.Sourced, req.Backfill != nil
 	if j.standsForUnseen(kept.Kind) {
@@ -117,6 +117,9 @@ func (j *Judge) ExpireRules(rec *InstanceRecord, now int64) {
 // collected.
 func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Instance, res rules.Result) {
 	in.Rules = res.State
+	if len(res.Findings) > 0 {
+		j.ListOnce(sv, in, &res)
+	}
 	if r := j.replaying; r != nil && res.Passed != 0 {
 		r.passed = append(r.passed, res.Passed)
 	}
@@ -160,6 +163,14 @@ func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Insta
 	}
 }
 
+// ListOnce records which entry of the list of deviations stands for each unchecked finding in res, a result of the rules of a version for
+// an instance. Below feature.ListedOnce it does nothing, and the entry of its rule stands for each.
+func (j *Judge) ListOnce(version *SpecVersionState, in *Instance, res *rules.Result) {
+	if j.Entry.Level >= feature.ListedOnce {
+		version.RuleSet.ListOnce(res, rules.InstanceOrigin{Adopted: in.Adopted, HasMeta: in.Meta != ""})
+	}
+}
+
 // CountAndReportFinding counts a finding of a rule or a timeout under a version. It also adds a report to the feed, unless silent is set.
 // Callers set that if the finding says that a rule is unchecked, and that rule was already unchecked for the instance.
 func (j *Judge) CountAndReportFinding(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding, silent bool) {
@@ -167,15 +178,28 @@ func (j *Judge) CountAndReportFinding(version *SpecVersionState, key machine.Key
 		rules.Count(version.RuleCounts[i], f, time.Unix(0, j.Entry.Now))
 	}
 	j.countFindingActivity(version.Key, f)
-	if !silent {
+	switch {
+	case !silent:
 		j.reportFinding(version, key, in, f)
+	case f.ListedAs == "" && j.Entry.Level >= feature.ListedOnce:
+		j.Ledger.TakeRepeat(j.reportOfFinding(version, key, in, f))
 	}
 }
 
-// reportFinding reports a finding of a rule or a timeout, or its withdrawal, with the details of its step if the history has that.
+// reportFinding reports a finding of a rule or a timeout, or its withdrawal.
 func (j *Judge) reportFinding(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding) {
+	r := j.reportOfFinding(version, key, in, f)
+	j.Reports.SeparateTimeouts()
+	j.Report(r)
+	j.Impact.applyReport(in, r)
+}
+
+// reportOfFinding returns the report of a finding of a rule or a timeout, or of its withdrawal, with the details of its step if the history
+// has that.
+func (j *Judge) reportOfFinding(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding) *statev1.ReportRecord {
 	r := &statev1.ReportRecord{
 		Kind:    f.Kind,
+		Time:    j.Entry.Now,
 		Spec:    version.Key.Proto(),
 		Step:    machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: f.Seq}.Proto(),
 		State:   in.State,
@@ -204,9 +228,7 @@ func (j *Judge) reportFinding(version *SpecVersionState, key machine.Key, in *In
 	case f.Kind != rules.Unchecked:
 		r.Rejected = RejectsRule(policy)
 	}
-	j.Reports.SeparateTimeouts()
-	j.Report(r)
-	j.Impact.applyReport(in, r)
+	return r
 }
 
 // RejectsRule reports whether an error policy treats a broken rule or a missed deadline as an error, which is the default.

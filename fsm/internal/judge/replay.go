@@ -288,13 +288,14 @@ type faultKey struct {
 	seq  uint64
 	kind typesv1.ReportKind
 	// rule is the name of the rule, and empty for a forbidden step or a timeout. key tells the findings of one rule and step apart: it has
-	// the joined values by which the rule groups steps, such as an item's id. For the timeout of a state, it is that state.
+	// the joined values by which the rule groups steps, such as an item's id. For the timeout of a state, it is that state. For an
+	// unchecked rule it is Finding.ListedAs, so that a revision which moves the finding to another entry of the list corrects both counts.
 	rule, key string
 }
 
 // faultOf returns the key that identifies a finding within its instance.
 func faultOf(f *typesv1.Finding) faultKey {
-	return faultKey{f.Seq, f.Kind, f.Rule, strings.Join(f.Key, "\x00")}
+	return faultKey{f.Seq, f.Kind, f.Rule, strings.Join(f.Key, "\x00") + f.ListedAs}
 }
 
 // undecidedFault returns the key of u, a fault that is stored with the step seq because a search for a better order has given up on it.

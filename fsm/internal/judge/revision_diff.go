@@ -69,6 +69,9 @@ func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (
 		diff.keepUnnamed()
 	}
 	j.countPossible(diff.key, diff.after, diff.before.PossibleDeviations(), diff.after.PossibleDeviations())
+	if diff.before.Adopted && !diff.after.Adopted {
+		j.withdrawAdoption(diff.before)
+	}
 	diff.after.setImpossibleTime(diff.before.Rules.GetImpossibleSeq())
 
 	for _, d := range diff.after.Rules.GetDeadlines() {

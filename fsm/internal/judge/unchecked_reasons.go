@@ -10,8 +10,8 @@ import (
 )
 
 // UncheckedReasons says why an instance is not fully checked, or has a missed deadline that was never reported. It has only the reasons
-// that the shard's counters (the ledger) do not track. The zero value says that there is none. For example, an adopted order whose earlier
-// refunds are unknown may have the bit of the rule that limits refunds in UncheckedRules.
+// that the shard's counters (the ledger) do not track. The zero value says that there is none. For example, an order with a refund
+// that has no amount may have the bit of the rule that limits refunds in UncheckedRules.
 //
 // Users see a reason listed as long as some instance has it. So the value is part of the key of an index bucket in package recordstore, and
 // each bucket counts its instances. These counts need no care when an instance finishes, migrates, moves with a split, or is pruned,
@@ -42,6 +42,10 @@ const (
 	UncheckedExcused
 	// UncheckedRestored is set if the instance may lack steps because of a restore.
 	UncheckedRestored
+	// UncheckedAdoption is set if the steps before the adoption have left a rule open, and UncheckedUnseen if other unseen or missing steps
+	// may have. Such a rule is not in UncheckedRules, unless it was unchecked for another reason too.
+	UncheckedAdoption
+	UncheckedUnseen
 )
 
 // unnamedReasonFlags maps each reason for excusing a fault (an unproved order, a missing step) to its bit in UncheckedReasons.Flags. The
@@ -67,6 +71,11 @@ func (sv *SpecVersionState) UncheckedReasonsOf(in *Instance) UncheckedReasons {
 	anyUnchecked := reasons.UncheckedRules != 0 || impossible
 	if anyUnchecked && sv.IsFinal(in.State) && !in.HasSurelyStayed(MaxReplayed) {
 		reasons.UncheckedRules, impossible = sv.uncheckedAtTheEnd(in)
+	}
+	if elsewhere := in.Rules.GetListedElsewhere(); reasons.UncheckedRules&elsewhere != 0 {
+		lacksOtherSteps := !in.Adopted || len(in.Missing) > 0 || in.Possible.GetResynced()
+		reasons.Flags |= FlagIf(in.Adopted, UncheckedAdoption) | FlagIf(lacksOtherSteps, UncheckedUnseen)
+		reasons.UncheckedRules &^= elsewhere
 	}
 	reasons.Flags |= FlagIf(impossible, UncheckedTime)
 	for _, deadline := range in.Rules.GetDeadlines() {

@@ -202,9 +202,8 @@ type reingestWithdrawal struct {
 	// timed is set if the source that is read again gives event times. Without them the second reading proves nothing about missed
 	// deadlines, so their findings are not withdrawn.
 	timed bool
-	// unchecked collects the rules whose first unchecked finding has been withdrawn. Only the first one of each rule was reported, so only
-	// its withdrawal is reported too.
-	unchecked []string
+	// unchecked collects the withdrawn unchecked findings that were reported. One that repeats them was not, and neither is its withdrawal.
+	unchecked []*typesv1.Finding
 }
 
 // WithdrawBeforeReingest withdraws the steps, findings and possible deviations of the instance of rec, which is about to be replaced
@@ -224,6 +223,9 @@ func (j *Judge) WithdrawBeforeReingest(rec *InstanceRecord, c *statev1.Step) {
 	}
 	if r.hasWholeHistory() {
 		r.withdrawPassed(steps)
+	}
+	if in.Adopted {
+		j.withdrawAdoption(in)
 	}
 	j.countPossible(rec.Key, in, in.PossibleDeviations(), nil)
 	if len(in.Possible.GetDeviations()) > 0 { // or the ledger would also count the instance as gone under each of them
@@ -281,9 +283,9 @@ func (r *reingestWithdrawal) withdrawRules(seq uint64) {
 		}
 		silent := false
 		if f.Kind == rules.Unchecked {
-			silent = !r.hasWholeHistory() || slices.Contains(r.unchecked, f.Rule)
+			silent = !r.hasWholeHistory() || slices.ContainsFunc(r.unchecked, func(earlier *typesv1.Finding) bool { return rules.Repeats(f, earlier) })
 			if !silent {
-				r.unchecked = append(r.unchecked, f.Rule)
+				r.unchecked = append(r.unchecked, f)
 			}
 		}
 		r.takeBackFinding(f, silent)

@@ -32,7 +32,8 @@ type (
 		id      string
 		version uint64
 	}
-	ruleName struct{ spec, rule string }
+	// uncheckedKey identifies the unchecked findings of a rule that have one value of typesv1.Finding.ListedAs.
+	uncheckedKey struct{ spec, rule, listedAs string }
 )
 
 // young finds the findings of a shard that have not settled, in its reports.
@@ -47,18 +48,18 @@ type young struct {
 	parts  map[partKey]*spexv1.DeviationInfo
 	// revised has the specifications with young reports that are revisable or withdrawals.
 	revised   map[string]bool
-	unchecked map[ruleName]uint64
+	unchecked map[uncheckedKey]uint64
 	// backupTime is that of the backup that the shard was restored from, or 0. restored has the parts for the young findings up to then.
 	backupTime int64
 	restored   map[ledger.Key]*spexv1.DeviationInfo
 }
 
-// settle adds to a response until when findings have settled, and how many have not. before is the id of the last report before the
-// response was begun.
-func (r reader) settle(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse, now time.Time, before uint64) {
+// settle adds to a response until when findings have settled, and how many have not. entries are those of the shard's ledger, and before
+// is the id of the last report before the response was begun.
+func (r reader) settle(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse, entries []*ledger.Entry, now time.Time, before uint64) {
 	y := young{
 		shard: r.shard, req: r.req, before: before, after: r.shard.LastReport(), until: map[string]int64{}, oldest: now.UnixNano(),
-		parts: map[partKey]*spexv1.DeviationInfo{}, revised: map[string]bool{}, unchecked: map[ruleName]uint64{},
+		parts: map[partKey]*spexv1.DeviationInfo{}, revised: map[string]bool{}, unchecked: map[uncheckedKey]uint64{},
 		backupTime: r.shard.Restored().GetTimeUnixNano(), restored: map[ledger.Key]*spexv1.DeviationInfo{},
 	}
 	horizon := catalog.Horizon()
@@ -93,8 +94,27 @@ func (r reader) settle(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse
 		}
 	}
 	for name, n := range y.unchecked {
-		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.Unsettled, Spec: name.spec, Rule: name.rule, Count: n})
+		resp.BlindSpots = append(resp.BlindSpots, triage.UnsettledPart(name.spec, name.rule, name.listedAs, n, 0))
 	}
+	for _, e := range entries {
+		if n := y.repeatsIn(e); n > 0 {
+			resp.BlindSpots = append(resp.BlindSpots, triage.UnsettledPart(e.Spec, e.Rule, "", 0, n))
+		}
+	}
+}
+
+// repeatsIn counts the young findings among the examples of an entry, if it counts the unchecked findings that have no report.
+func (y *young) repeatsIn(e *ledger.Entry) (n uint64) {
+	until, known := y.until[e.Spec]
+	if !known || !e.CountsRepeats() {
+		return 0
+	}
+	for _, r := range e.Recent {
+		if r.GetRevisable() && r.GetTime() > until {
+			n++
+		}
+	}
+	return n
 }
 
 // settledSpecs returns the specifications for which a response says until when their findings have settled.
@@ -146,7 +166,7 @@ func (y *young) read(lost uint64) {
 			switch unsettled := isYoung && r.GetRevisable(); {
 			case withdrawn[settle.FindingOfRecord(r)]:
 			case key.Kind == ledger.Unchecked && unsettled:
-				y.unchecked[ruleName{spec, key.Rule}]++
+				y.unchecked[uncheckedKey{spec, key.Rule, r.GetFinding().GetListedAs()}]++
 			case unsettled && r.GetTime() <= y.backupTime:
 				countUnsettled(y.restoredPart(key), r)
 			case unsettled && d == nil: // the estimate must not depend on which deviations the request selects

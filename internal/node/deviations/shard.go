@@ -61,7 +61,7 @@ func (r reader) read(catalog *fsm.Catalog, most int, now time.Time) *spexv1.List
 	refusalsSettled := now.Add(-settle.ForRefusals(catalog.Settings().SettleTime))
 	for _, e := range entries {
 		switch _, isOutcome := e.Outcome(); {
-		case (isOutcome || e.Kind == ledger.Possible) && isOfDeleted(catalog, e):
+		case (isOutcome || e.Kind == ledger.Possible || e.UnknownPast() != "") && isOfDeleted(catalog, e):
 		case e.Kind == ledger.Possible:
 			possible = append(possible, e)
 		case isOutcome:
@@ -69,18 +69,14 @@ func (r reader) read(catalog *fsm.Catalog, most int, now time.Time) *spexv1.List
 			if part := triage.OutcomePart(e, refusalsSettled); part != nil {
 				resp.BlindSpots = append(resp.BlindSpots, part)
 			}
-		case req.GetSpecVersion() != 0 && req.GetSpecVersion() != e.Version:
+		case req.GetSpecVersion() != 0 && req.GetSpecVersion() != e.Version && e.UnknownPast() == "":
 		case isVoidAndDeleted(catalog, e):
 		case e.Kind != ledger.Unchecked:
 			listed = append(listed, e)
 		case len(e.Recent) > 0 && e.Rule == "":
 			resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.ImpossibleTime, Spec: e.Spec, Count: e.Count, Example: r.occurrence(e.Recent[0]), Occurrences: r.cases(e)})
-		case e.Example() != nil:
-			resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{
-				Kind: triage.RuleUnchecked, Spec: e.Spec, SpecVersion: e.Version, Rule: e.Rule, Count: e.Count - min(e.Count, e.Withdrawn),
-				Example: r.occurrence(e.Example()), Action: e.Example().GetFinding().GetAction(), Occurrences: r.cases(e),
-				Reason: typesv1.UncheckedReason(e.Reason).String(),
-			})
+		case e.Rule != "":
+			resp.BlindSpots = append(resp.BlindSpots, triage.UncheckedPart(e, int(req.GetOccurrences()), r.occurrence))
 		}
 	}
 	if settle.AwaitsNone(req.GetSettling()) {
@@ -97,7 +93,7 @@ func (r reader) read(catalog *fsm.Catalog, most int, now time.Time) *spexv1.List
 	}
 	resp.BlindSpots = append(resp.BlindSpots, r.countInstances(catalog, states)...)
 	if req.GetSettling() != nil {
-		r.settle(catalog, resp, now, lastReport)
+		r.settle(catalog, resp, entries, now, lastReport)
 	}
 	resp.Checked = slices.AppendSeq(leftOut.checked(catalog), maps.Values(r.checked))
 	return resp

@@ -20,6 +20,8 @@ type Doubt struct {
 	TimedOut, TimeoutUnreported bool
 	// Excused is set if a missing step could explain a finding, and Restored if the instances were under way in a restored backup.
 	Excused, Restored bool
+	// Adoption is set if the steps before their adoption have left a rule open, and Unseen if other steps that Spex lacks have.
+	Adoption, Unseen bool
 	// RestoreTime is when the last restore ended, in Unix nanoseconds. Recovered is set if it was a recovery of the shard.
 	RestoreTime int64
 	Recovered   bool

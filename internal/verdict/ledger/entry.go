@@ -80,6 +80,7 @@ func KeyOf(r *statev1.ReportRecord) (Key, bool) {
 		}
 	case Unchecked:
 		k.Rule, k.Reason = r.GetFinding().GetRule(), int32(r.GetFinding().GetReason())
+		return k.listedAs(r.GetFinding().GetListedAs())
 	default:
 		return k, false
 	}

@@ -47,6 +47,9 @@ const (
 	CauseLost
 	// LostCommit counts for a source how often an instance has lost steps in a failover or a restore. It is in no reporter's totals.
 	LostCommit
+	// Adopted counts the instances that were adopted, from feature.ListedOnce on. Its time is that of the last adoption by a state alone,
+	// as in a snapshot. It is in no reporter's totals.
+	Adopted
 )
 
 // A source counts these unchecked outcomes by itself, and sends the counts as spexv1.RecordCount.
@@ -92,7 +95,7 @@ var outcomeNames = map[Outcome]string{
 	BadRecord: "bad_record", RefusedRecord: "refused_record", Incomplete: "incomplete", Edited: "edited", UnknownValue: "unknown_value",
 	Judged: "judged", Repeated: "repeated", Unchanged: "unchanged", SkipUnknown: "skip_unknown", Deleted: "deleted", AlreadyBegun: "already_begun",
 	Unmatched: "unmatched", Dropped: "dropped", RivalColumn: "rival_column", ShardLost: "shard_lost", LacksStep: "lacks_step", BeginningLost: "beginning_lost",
-	CauseLost: "cause_lost", LostCommit: "lost_commit",
+	CauseLost: "cause_lost", LostCommit: "lost_commit", Adopted: "adopted",
 }
 
 // Refused returns the outcome of a request that was refused for a reason.

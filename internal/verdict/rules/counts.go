@@ -12,6 +12,11 @@ import (
 // Count adds the finding f to c, the counts of its rule. now becomes the time of the last violation, or of the last unchecked step, unless
 // f is withdrawn.
 func Count(c *typesv1.RuleCounts, f *typesv1.Finding, now time.Time) {
+	if f.ListedAs != "" && f.Withdrawn {
+		c.ListedElsewhereWithdrawn++
+	} else if f.ListedAs != "" {
+		c.ListedElsewhere++
+	}
 	switch {
 	case f.Withdrawn && f.Kind == Unchecked:
 		c.Unchecked, c.UncheckedWithdrawn = debt.Net(c.Unchecked, c.UncheckedWithdrawn+1)
@@ -40,12 +45,21 @@ func Sum(a, b *typesv1.RuleCounts) *typesv1.RuleCounts {
 		LastViolationTime: later(a.GetLastViolationTime(), b.GetLastViolationTime()), LastUncheckedTime: later(a.GetLastUncheckedTime(), b.GetLastUncheckedTime()),
 		PassedWithdrawn: a.GetPassedWithdrawn() + b.GetPassedWithdrawn(), UncheckedWithdrawn: a.GetUncheckedWithdrawn() + b.GetUncheckedWithdrawn(),
 		TowardLimit: a.GetTowardLimit() || b.GetTowardLimit(), AwayFromLimit: a.GetAwayFromLimit() || b.GetAwayFromLimit(),
+		ListedElsewhere:          a.GetListedElsewhere() + b.GetListedElsewhere(),
+		ListedElsewhereWithdrawn: a.GetListedElsewhereWithdrawn() + b.GetListedElsewhereWithdrawn(),
 	}
 	if a != nil && b != nil { // a copy of one shard's counts stays as it is
 		sum.Passed, sum.PassedWithdrawn = debt.Net(sum.Passed, sum.PassedWithdrawn)
 		sum.Unchecked, sum.UncheckedWithdrawn = debt.Net(sum.Unchecked, sum.UncheckedWithdrawn)
 	}
 	return sum
+}
+
+// UncheckedUnderRule returns how many of the unchecked findings that c counts belong to the rule's own entry in the list of deviations. c
+// may be nil.
+func UncheckedUnderRule(c *typesv1.RuleCounts) uint64 {
+	elsewhere, _ := debt.Net(c.GetListedElsewhere(), c.GetListedElsewhereWithdrawn())
+	return c.GetUnchecked() - min(c.GetUnchecked(), elsewhere)
 }
 
 // SumAll adds two lists of counts, rule by rule, and returns a new list. Each list is indexed by the rules of one version of a

@@ -214,6 +214,8 @@ type Step struct {
 	NamesMissingKey bool
 	// HeedsLeftOut is set from feature.LeftOut on. A field that the sender says it has left out is then unknown, rather than absent.
 	HeedsLeftOut bool
+	// BlamesOwnFields is set from feature.ListedOnce on. A finding then names a field that this step lacks before it names the unknown past.
+	BlamesOwnFields bool
 	// ByEvents is set from feature.EventTime on, where deadlines count from event times. Sourced is set for a step from a source. The
 	// source says by itself how far time has come, so on the cluster's clock its step makes no deadline expire. WentLive is set if this
 	// step moved the instance from an event clock onto the cluster's clock.
@@ -386,7 +388,7 @@ func (s *Set) Check(state *statev1.RuleState, st *Step) Result {
 	}
 	for _, u := range uses {
 		if why := c.apply(u); why != nil {
-			c.uncheck(u.rule, why)
+			c.uncheck(u.rule, c.blameOwnField(u, why))
 		}
 	}
 	for _, r := range s.following {

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rowsteps"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -54,8 +54,8 @@ const (
 	LostCommit     = "lost_commit"
 	Restored       = "restored"
 	Unsettled      = "unsettled"
-	Adoption       = "adoption"
-	Unseen         = "unseen"
+	Adoption       = ledger.AsAdoption
+	Unseen         = ledger.AsUnseen
 )
 
 // Incomplete returns the first blind spot which says that the list itself may lack deviations or show them in a wrong state, such as a
@@ -149,7 +149,7 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 	list = append(list, sourcesInProgress(f.Watermarks, req, now)...)
 	unchecked := f.uncheckedRules(req, resp.Checked)
 	for _, c := range resp.Checked {
-		list = slices.Concat(list, f.timeSpots(c.Spec, req), f.restoredSpots(c.Spec, req))
+		list = slices.Concat(list, f.timeSpots(c.Spec, req), f.restoredSpots(c.Spec, req), f.unknownPastSpots(c.Spec, req, resp.Checked))
 		newest := f.Specs[c.Spec].newest()
 		if c.Held > 0 {
 			add(Held, "", c.Held, "Not judged yet, since earlier steps have not arrived: %s.", wording.Count(c.Held, "held step")).Where = "held > 0"
@@ -191,7 +191,7 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 			case cannotFail(counts):
 				add(RuleCannotFail, c.Spec, 0, "%s", whyCannotFail(r)).Rule = r.GetName()
 			case c.LastStepTime == nil || evaluations(counts) > counts.GetUnchecked():
-			case listed && counts.GetUnchecked() > 0:
+			case listed && counts.GetUnchecked() > 0, counts.GetUnchecked() > rules.UncheckedUnderRule(counts):
 			case f.Specs[c.Spec].cameWithRollout(r):
 			case onlyLimitsRemovals(newest.Definition, r):
 			case r.GetWhen() != "":
@@ -249,52 +249,6 @@ func RuleCounts(infos []*spexv1.RuleInfo, spec, rule string) (sum *typesv1.RuleC
 		}
 	}
 	return sum
-}
-
-// uncheckedRules returns a blind spot for each rule that could not be checked at some step in the time range of req, unless the newest
-// version no longer has the rule.
-func (f ListInput) uncheckedRules(req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) (list []*spexv1.BlindSpot) {
-	for _, info := range f.Rules {
-		spec, name, c := info.GetSpec(), info.GetRule().GetName(), info.GetCounts()
-		about := func(b *spexv1.BlindSpot) bool { return b.Spec == spec && b.Rule == name }
-		if c.GetUnchecked() == 0 || nanos(c.GetLastUncheckedTime()) < nanos(req.GetSince()) || slices.ContainsFunc(list, about) {
-			continue
-		}
-		if v := f.Specs[spec].newest(); v.Number != 0 && v.allows(&spexv1.DeviationInfo{Kind: RuleBroken, Rule: name}) {
-			continue
-		}
-		all := RuleCounts(f.Rules, spec, name)
-		young := f.unsettledUnchecked(req, checked, spec, name)
-		if all.GetUnchecked() <= young {
-			continue
-		}
-		b := &spexv1.BlindSpot{
-			Kind: RuleUnchecked, Spec: spec, Rule: name, SpecVersion: info.GetSpecVersion(), Count: all.GetUnchecked() - young, Total: evaluations(all),
-			Where: strconv.Quote(name) + " in unchecked_rules", LastTime: all.GetLastUncheckedTime(),
-		}
-		var most *spexv1.BlindSpot
-		for _, one := range f.BlindSpots {
-			if one.Kind == RuleUnchecked && about(one) {
-				b.Occurrences = newestCases(b.Occurrences, one.Occurrences)
-			}
-			if one.Kind == RuleUnchecked && about(one) && (most == nil || cmp.Or(cmp.Compare(one.Count, most.Count), cmp.Compare(nanos(one.Example.GetTime()), nanos(most.Example.GetTime()))) > 0) {
-				most, b.Example, b.Action, b.SpecVersion = one, one.Example, one.Action, one.SpecVersion
-			}
-		}
-		b.Text = fmt.Sprintf("Rule %q is unchecked for %s: %s of %s.", name, percent(b.Count, b.Total), strconv.FormatUint(b.Count, 10), wording.Count(b.Total, "evaluation"))
-		list = append(list, b)
-	}
-	for _, part := range f.BlindSpots { // the version that counted an instance may be retired
-		if part.Kind != stillUnchecked || part.Reason != RuleUnchecked || part.Instances == 0 {
-			continue
-		}
-		listed := slices.ContainsFunc(list, func(b *spexv1.BlindSpot) bool { return b.Spec == part.Spec && b.Rule == part.Rule })
-		if !listed && RuleCounts(f.Rules, part.Spec, part.Rule).GetUnchecked() == 0 {
-			text := fmt.Sprintf("Rule %q is unchecked for instances that were migrated.", part.Rule)
-			list = append(list, &spexv1.BlindSpot{Kind: RuleUnchecked, Spec: part.Spec, Rule: part.Rule, Where: strconv.Quote(part.Rule) + " in unchecked_rules", Text: text})
-		}
-	}
-	return list
 }
 
 // percent formats part/whole as a rounded percentage. It never shows 0 %, and shows 100 % only if part equals whole.

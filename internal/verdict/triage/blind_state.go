@@ -87,6 +87,8 @@ var lifecycles = map[string]blindSpotLifecycle{
 	ImpossibleTime: {groupReporter, eventMarks, checkClocks + " " + endsWithInstances + "."},
 	OrderUnknown:   {groupReporter, eventMarks, "This line ends when its instances are gone."},
 	LacksStep:      {groupReporter, eventMarks, "'spex instance get' names the step. This line ends when the steps are sent again and take their place, or when its instances are gone."},
+	Adoption:       {groupReporter, eventMarks, ""},
+	Unseen:         {groupReporter, eventMarks, ""},
 	NoSteps:        {groupReporter, conditionMarks, "This line ends with the next step, or when you delete the specification."},
 
 	OlderVersion: {groupSpecification, conditionMarks, "This line ends when these instances are migrated, have finished or are gone."},
@@ -168,6 +170,8 @@ func (f ListInput) addBlindSpots(resp *spexv1.ListDeviationsResponse, req *spexv
 		d.State = Open
 		if b.Possible != nil {
 			f.Specs[b.Spec].judgePossible(d, b, now)
+		} else if b.Kind == Adoption || b.Kind == Unseen {
+			f.judgeUnknownPast(d, b, now)
 		} else if len(b.Marks) > 0 {
 			f.Specs[b.Spec].Judge(d, nil, now)
 		}

@@ -62,6 +62,12 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 		if d.Excused {
 			doubt(LacksStep, "", true)
 		}
+		if d.Adoption {
+			doubt(Adoption, "", true)
+		}
+		if d.Unseen {
+			doubt(Unseen, "", true)
+		}
 		if d.Restored {
 			doubt(Restored, "", true)
 			part(stillUnchecked, d.Spec, "", Restored).LastTime = Timestamp(d.RestoreTime)
@@ -128,7 +134,7 @@ func (f ListInput) restoredSpots(spec string, req *spexv1.ListDeviationsRequest)
 // hasEnded reports whether a blind spot is over because none of its instances is unchecked any more. That is never so if its cause keeps
 // recurring, or if req asks for a time range or for ended lines.
 func (f ListInput) hasEnded(b *spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) bool {
-	ofInstances := slices.Contains([]string{RuleUnchecked, ImpossibleTime, OrderUnknown, LacksStep}, b.Kind)
+	ofInstances := slices.Contains([]string{RuleUnchecked, Adoption, Unseen, ImpossibleTime, OrderUnknown, LacksStep}, b.Kind)
 	asksForThePast := req.GetWithEnded() || req.GetSince() != nil || req.GetUntil() != nil
 	if !ofInstances || asksForThePast || !f.KnowsDoubts {
 		return false
@@ -137,7 +143,7 @@ func (f ListInput) hasEnded(b *spexv1.BlindSpot, req *spexv1.ListDeviationsReque
 		return false
 	}
 	sum := f.uncheckedCountOf(b)
-	return sum.unknown == 0 && sum.instances <= f.unsettledUnchecked(req, checked, b.Spec, b.Rule)
+	return sum.unknown == 0 && sum.instances <= f.unsettledUnchecked(req, checked, RuleUnchecked, b.Spec, b.Rule).first
 }
 
 // unrecordedParts returns parts of deviations for the instances that are overdue but have no finding. recorded reports whether the

@@ -40,7 +40,7 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 		b.Kind, b.Reporter = LostCommit, e.Reporter
 	case sourceLosses[name].did != "":
 		b.Kind, b.Reporter, b.Reason = SourceLost, e.Reporter, name
-	case droppedTexts[name] != "", name == OrderUnknown, name == LacksStep, name == ShardLost:
+	case droppedTexts[name] != "", name == OrderUnknown, name == LacksStep, name == ShardLost, name == adoptedInstances:
 		b.Kind = name
 	default:
 		b.Kind = Unaccounted
@@ -104,8 +104,11 @@ var sourceLosses = map[string]struct{ did, noun, remedy string }{
 	ledger.NoEarlierState.String(): {"read %s of unknown instances without the state before", "update", "Set REPLICA IDENTITY FULL on the table."},
 }
 
-// IsNews reports whether users are notified of a blind spot, which they are if it is a loss (see IsLoss) or a possible deviation.
-func IsNews(b *spexv1.BlindSpot) bool { return IsLoss(b) || b.GetPossible() != nil }
+// IsNews reports whether users are notified of a blind spot, which they are if it is a loss (see IsLoss), a possible deviation, or a
+// rule that its reports have left unchecked.
+func IsNews(b *spexv1.BlindSpot) bool {
+	return IsLoss(b) || b.GetPossible() != nil || b.GetKind() == RuleUnchecked
+}
 
 // IsLoss reports whether a blind spot counts steps that were refused or dropped, records that could not become steps, or lost commits.
 func IsLoss(b *spexv1.BlindSpot) bool {

@@ -22,23 +22,24 @@ type pruningLoss struct {
 
 func (l pruningLoss) recurs() bool { return l.instances > 1 }
 
-// pruningLossOf returns for how many instances pruning may be the cause of a blind spot of the kind RuleUnchecked. It counts only the
-// versions in which the rule is the same as in the newest one.
+// pruningLossOf returns for how many instances pruning may be the cause of a blind spot of the kind Adoption or RuleUnchecked. It counts
+// only the versions in which the rule is the same as in the newest one.
 func (f ListInput) pruningLossOf(b *spexv1.BlindSpot) pruningLoss {
-	if b.Kind != RuleUnchecked {
+	if b.Kind != RuleUnchecked && b.Kind != Adoption {
 		return pruningLoss{}
 	}
 	s := f.Specs[b.Spec]
-	var instances uint64
+	past := unknownPast{instances: map[string]uint64{}}
 	var last int64
-	for _, part := range f.BlindSpots {
-		same := part.Kind == b.Kind && part.Spec == b.Spec && part.Rule == b.Rule
+	for _, part := range f.partsOf(b.Kind, b.Spec) {
+		same := b.Kind == Adoption || part.Rule == b.Rule
 		lacksTotals := part.Reason == typesv1.UncheckedReason_UNCHECKED_REASON_NO_TOTALS.String()
-		if same && lacksTotals && s.keepsRule(part.SpecVersion, b.Rule) {
-			instances += part.Count
+		if same && lacksTotals && s.keepsRule(part.SpecVersion, part.Rule) {
+			past.instances[part.Rule] += part.Count
 			last = max(last, nanos(part.Example.GetTime()))
 		}
 	}
+	instances := past.cases()
 	for _, v := range s.Versions {
 		retention := v.Definition.GetPruneTimeout().AsDuration()
 		if instances > 0 && retention > 0 && v.Applied.Add(retention).Before(time.Unix(0, last)) {

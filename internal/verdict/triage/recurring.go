@@ -3,6 +3,7 @@ package triage
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/verdict/rules"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -12,9 +13,9 @@ import (
 // keepsHappeningRemedy ends the remedy of a blind spot whose cause keeps recurring.
 const keepsHappeningRemedy = "This keeps happening, so the line does not end with its instances. You can mark it fixed once the cause is mended, or known."
 
-// keepsHappening reports whether the cause of an unchecked rule, an impossible time or a possible deviation has struck more than one
-// instance, and nothing shows that it has stopped. A day of steps without a new case shows that, unless a rule is still unchecked in most
-// of its evaluations.
+// keepsHappening reports whether the cause of an unchecked rule, an unknown past, an impossible time or a possible deviation has struck more
+// than one instance, and nothing shows that it has stopped. A day of steps without a new case shows that, unless a rule is still unchecked
+// in most of its evaluations.
 func (f ListInput) keepsHappening(b *spexv1.BlindSpot, checked []*spexv1.Checked) bool {
 	cases, mostly := b.Count, false
 	switch {
@@ -23,9 +24,12 @@ func (f ListInput) keepsHappening(b *spexv1.BlindSpot, checked []*spexv1.Checked
 		for _, r := range f.Specs[b.Spec].newest().Definition.GetRules() {
 			if r.GetName() == b.Rule {
 				counts := f.countsOfUnchangedRule(b.Spec, r)
-				cases, mostly = counts.GetUnchecked(), 2*counts.GetUnchecked() > evaluations(counts)
+				cases = rules.UncheckedUnderRule(counts)
+				mostly = 2*cases > evaluations(counts)
 			}
 		}
+	case b.Kind == Adoption, b.Kind == Unseen:
+		cases = f.unknownPastOf(b.Kind, b.Spec).cases()
 	case b.Possible == nil && b.Kind != ImpossibleTime:
 		return false
 	}

@@ -1,6 +1,7 @@
 package triage
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -72,14 +73,34 @@ func ForUsers(d *spexv1.DeviationInfo) {
 	d.RulesOfVersion = nil
 }
 
-// unsettledUnchecked returns how many unchecked results of a rule the list leaves out, since they have not settled.
-func (f ListInput) unsettledUnchecked(req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked, spec, rule string) (n uint64) {
-	for _, b := range f.BlindSpots {
-		if b.Kind == Unsettled && b.Spec == spec && b.Rule == rule && !awaits(req, checked, spec) {
-			n += b.Count
+// unsettledFindings describes the unchecked findings of a rule that a list leaves out, since they have not settled.
+type unsettledFindings struct {
+	// first counts those that are the first of their instance, and repeats the others.
+	first, repeats uint64
+	// after is the time after which they were stored, in Unix nanoseconds, or 0 if there are none.
+	after int64
+}
+
+// mayHave reports whether a finding that was stored at a time may be among them.
+func (u unsettledFindings) mayHave(at int64) bool { return u.after != 0 && at > u.after }
+
+// UnsettledPart returns the part that counts the unchecked findings of a rule that have not settled: how many are the first of their
+// instance, and how many are repeats. listedAs is their typesv1.Finding.ListedAs.
+func UnsettledPart(spec, rule, listedAs string, first, repeats uint64) *spexv1.BlindSpot {
+	return &spexv1.BlindSpot{Kind: Unsettled, Spec: spec, Rule: rule, Reason: listedAs, Count: first, Total: repeats}
+}
+
+// unsettledUnchecked returns the findings of a rule that the list for req leaves out of the blind spot of a kind.
+func (f ListInput) unsettledUnchecked(req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked, kind, spec, rule string) (u unsettledFindings) {
+	if awaits(req, checked, spec) {
+		return u
+	}
+	for _, part := range f.partsOf(Unsettled, spec) {
+		if part.Rule == rule && cmp.Or(part.Reason, RuleUnchecked) == kind {
+			u = unsettledFindings{u.first + part.Count, u.repeats + part.Total, SettledUntil(checked, spec).UnixNano()}
 		}
 	}
-	return n
+	return u
 }
 
 // unsettledSpots returns a blind spot of the kind Unsettled for each specification with unsettled findings for which a gate must wait. Its

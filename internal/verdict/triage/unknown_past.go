@@ -1,0 +1,119 @@
+package triage
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/text/wording"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Rules count steps that Spex has never seen, such as the payments before an adoption. A rule that holds for the steps that it has seen is
+// then still open, at each later step. Nothing can be done about that, so a specification has one blind spot of the kind Adoption for all
+// its adopted instances and rules, and one of the kind Unseen for gaps, migrations and missing steps. A mark on them hides nothing else: a
+// fault is a possible deviation, and a missing field belongs to the blind spot of its rule.
+
+// adoptedInstances is the kind of an internal part that counts the instances which a shard has adopted, in the form of OutcomePart.
+const adoptedInstances = "adopted"
+
+// unknownPast is what the parts of the kind Adoption or Unseen say about one specification.
+type unknownPast struct {
+	// parts has the parts of the rules that still exist, and instances counts by rule the instances for which the rule was left open.
+	parts     []*spexv1.BlindSpot
+	instances map[string]uint64
+}
+
+func (f ListInput) unknownPastOf(kind, spec string) unknownPast {
+	past := unknownPast{instances: map[string]uint64{}}
+	for _, part := range f.partsOf(kind, spec) {
+		if part.Count > 0 && !f.Specs[spec].isRemoved(part.Rule) {
+			past.parts = append(past.parts, part)
+			past.instances[part.Rule] += part.Count
+		}
+	}
+	return past
+}
+
+// cases returns for how many instances at least a rule was left open.
+func (p unknownPast) cases() (n uint64) {
+	for _, instances := range p.instances {
+		n = max(n, instances)
+	}
+	return n
+}
+
+// unknownPastSpots returns the blind spots of the kinds Adoption and Unseen for a specification, if the past has left a rule open for a
+// further instance in the time range of req.
+func (f ListInput) unknownPastSpots(spec string, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) (list []*spexv1.BlindSpot) {
+	for _, kind := range []string{Adoption, Unseen} {
+		past := f.unknownPastOf(kind, spec)
+		var young unsettledFindings
+		for rule, n := range past.instances {
+			ofRule := f.unsettledUnchecked(req, checked, kind, spec, rule)
+			past.instances[rule] = n - min(n, ofRule.first)
+			young.after = max(young.after, ofRule.after)
+		}
+		b := &spexv1.BlindSpot{Kind: kind, Spec: spec, Count: past.cases(), Where: "size(unchecked_rules) > 0"}
+		addCases(b, past.parts, 0, young)
+		if b.Count == 0 || b.LastTime != nil && nanos(b.LastTime) < nanos(req.GetSince()) {
+			continue
+		}
+		names := slices.Sorted(maps.Keys(past.instances))
+		open := wording.Count(len(names), "rule") + " (" + NameSuspended(names) + ")"
+		if kind == Adoption {
+			adopted, _ := f.adoptionsOf(spec)
+			b.Count = max(b.Count, adopted, f.uncheckedCountOf(b).instances)
+			b.Text = fmt.Sprintf("Spex has adopted %s, and can check %s only against the steps since then.", wording.Count(b.Count, "instance"), open)
+		} else {
+			b.Text = fmt.Sprintf("Spex lacks earlier steps of %s, and can check %s only against the others.", wording.Count(b.Count, "instance"), open)
+		}
+		list = append(list, b)
+	}
+	return list
+}
+
+// adoptionsOf returns how many instances of a specification were adopted, and when the last one was adopted by its state alone, in Unix
+// nanoseconds.
+func (f ListInput) adoptionsOf(spec string) (n uint64, lastByState int64) {
+	var withdrawn uint64
+	for _, part := range f.partsOf(adoptedInstances, spec) {
+		n, withdrawn = n+part.Total, withdrawn+part.Count
+		lastByState = max(lastByState, nanos(part.Example.GetTime()))
+	}
+	return n - min(n, withdrawn), lastByState
+}
+
+// judgeUnknownPast sets in d, which AsDeviation has made from b, the state of a blind spot of the kind Adoption or Unseen.
+//
+// Instances that were under way are adopted, and first meet a rule, whenever their next step comes. That is no new case of an adoption that
+// is fixed. Only a new adoption by state is, once a rule is left open after it.
+//
+// A blind spot without a mark is known if the blind spots of all its rules are, since those have covered the past until feature.ListedOnce.
+func (f ListInput) judgeUnknownPast(d *spexv1.DeviationInfo, b *spexv1.BlindSpot, now time.Time) {
+	if b.Kind == Adoption {
+		_, lastByState := f.adoptionsOf(b.Spec)
+		d.Count, d.LastStoredTime = 0, Timestamp(max(min(lastByState, nanos(b.LastTime)), nanos(b.FirstTime)))
+	}
+	s := f.Specs[b.Spec]
+	if s.decision(b.Id).GetState() == "" {
+		if known := f.knownMarkOfAllRules(b, now); known != nil {
+			s.Decision = func(string) *statev1.Decision { return known }
+		}
+	}
+	s.Judge(d, nil, now)
+}
+
+// knownMarkOfAllRules returns the mark of one of the rules that the past has left open in b, if the blind spots of all these rules are known.
+// Otherwise it returns nil.
+func (f ListInput) knownMarkOfAllRules(b *spexv1.BlindSpot, now time.Time) (mark *statev1.Decision) {
+	for _, rule := range slices.Sorted(maps.Keys(f.unknownPastOf(b.Kind, b.Spec).instances)) {
+		mark = f.Specs[b.Spec].decision(ruleSpotID(b.Spec, rule))
+		if !isKnown(&spexv1.Triage{State: mark.GetState(), Until: Timestamp(mark.GetUntil())}, now) {
+			return nil
+		}
+	}
+	return mark
+}
