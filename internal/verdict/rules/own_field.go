@@ -9,7 +9,7 @@ import (
 // adopted wallet would thus hide that the step has no balance. This file finds such a field, from feature.ListedOnce on.
 
 // blameOwnField returns why the rule of u is unchecked at this step. why is the reason that its evaluation has named. If that reason lies in
-// the past, but no past could have let the rule pass, since a field of this step is absent or malformed, the result names that field.
+// the past, and a field that the rule needs from this step is absent or malformed, the result names that field.
 func (c *stepCheck) blameOwnField(u actionRole, why *unknownReason) *unknownReason {
 	if !c.BlamesOwnFields || !u.triggers || !why.mayLieInThePast() {
 		return why
@@ -20,19 +20,11 @@ func (c *stepCheck) blameOwnField(u actionRole, why *unknownReason) *unknownReas
 	if slices.ContainsFunc(c.suspicions, u.isSuspected) {
 		return why
 	}
-	passes := prospectOf(u.code, c.Step)
-	if len(u.when) > 0 {
-		passes = conditionOf(u.when, c.Step).negated().or(passes)
+	required := condition{u.code, true}
+	if len(u.when) == 0 {
+		return cmp.Or(c.neededField(required), why)
 	}
-	if passes.mayBeTrue {
-		return why
-	}
-	return cmp.Or(passes.lacks, why)
-}
-
-// lacksField reports whether an instruction reads a field of the step that is absent or malformed.
-func (st *Step) lacksField(in instruction) bool {
-	return in.Op == "data" && in.operand(st, nil).unknown != nil
+	return cmp.Or(c.neededForEither(condition{u.when, false}, required), why)
 }
 
 // mayLieInThePast reports whether a value is unknown because earlier steps are, or because the metadata lacks a field.
@@ -40,80 +32,81 @@ func (why *unknownReason) mayLieInThePast() bool {
 	return why.reason == noTotals || why.reason == previousUnknown || why.reason == MissingStep || why.seq == 1
 }
 
-// A prospect says which results an expression may have at one step, if the earlier steps and the metadata may be anything. For the wallet's
-// rule, that is true or false if the step has both fields, and neither if it lacks one.
-type prospect struct {
-	// mayBeTrue and mayBeFalse are both set for a number or a text, unless it needs a field that the step lacks.
-	mayBeTrue, mayBeFalse bool
-	// lacks names an absent or malformed field of the step that keeps the expression from having some result. It may be nil.
-	lacks *unknownReason
+// lacksField reports whether an instruction reads a field of the step that is absent or malformed.
+func (st *Step) lacksField(in instruction) bool {
+	return in.Op == "data" && in.operand(st, nil).unknown != nil
 }
 
-// prospectOf returns the prospect of the expression in code for the step st. code must not be empty.
-func prospectOf(code []instruction, st *Step) prospect {
-	open := prospect{mayBeTrue: true, mayBeFalse: true}
-	last := &code[len(code)-1]
-	operands := operandsOf(code)
-	switch last.Op {
-	case "!":
-		return conditionOf(operands[0], st).negated()
-	case "&&":
-		return conditionOf(operands[0], st).and(conditionOf(operands[1], st))
-	case "||":
-		return conditionOf(operands[0], st).or(conditionOf(operands[1], st))
-	case "?:":
-		return conditionOf(operands[0], st).choose(prospectOf(operands[1], st), prospectOf(operands[2], st))
-	case "has":
-		return open
-	case "data":
-		if v := last.operand(st, nil); v.unknown != nil {
-			return prospect{lacks: v.unknown}
-		}
+// A condition is a part of the expressions of a rule, with the result that would let the rule pass. wanted means nothing for a number or a
+// text.
+type condition struct {
+	code   []instruction
+	wanted bool
+}
+
+// valueByData returns the value of a condition if the step decides it without earlier steps and metadata, and else an unknown value.
+func (st *Step) valueByData(c condition) value {
+	return evaluate(c.code, st, nil, []string{"id", "data", "time", "state"})
+}
+
+// neededField names an absent or malformed field of the step that a condition needs, or returns nil.
+func (st *Step) neededField(c condition) *unknownReason {
+	if st.valueByData(c).unknown == nil {
+		return nil
 	}
+	last, operands := &c.code[len(c.code)-1], c.operands()
+	switch {
+	case last.Op == "data":
+		return last.operand(st, nil).unknown
+	case last.Op == "has":
+		return nil
+	case last.Op == "!":
+		return st.neededField(condition{operands[0].code, !c.wanted})
+	case last.Op == "||" && c.wanted, last.Op == "&&" && !c.wanted:
+		return st.neededForEither(operands[0], operands[1])
+	case last.Op == "?:" && st.valueByData(operands[0]) == truth(true):
+		return st.neededField(operands[1])
+	case last.Op == "?:" && st.valueByData(operands[0]) == truth(false):
+		return st.neededField(operands[2])
+	case last.Op == "?:":
+		return cmp.Or(st.neededField(operands[0]), st.neededForEither(operands[1], operands[2]))
+	}
+	var field *unknownReason
 	for _, operand := range operands {
-		if p := prospectOf(operand, st); !p.mayBeTrue && !p.mayBeFalse {
-			return p
+		field = cmp.Or(field, st.neededField(operand))
+	}
+	return field
+}
+
+// neededForEither names an absent or malformed field of the step that is needed although one of two conditions is enough, or returns nil.
+//
+// A correct sender may leave out a field that is only a way out, as the reason in "count.pay == 0 || data.reason == 'retry'". It does not
+// leave out a field that is compared with earlier steps, as the reading in "!has(last.reading) || data.reading >= last.reading".
+func (st *Step) neededForEither(a, b condition) *unknownReason {
+	needed := func(one, other condition) *unknownReason {
+		otherMayDo := st.neededField(other) == nil && st.valueByData(other) != truth(!other.wanted)
+		if otherMayDo && !one.readsRuleState() {
+			return nil
 		}
+		return st.neededField(one)
 	}
-	return open
+	return cmp.Or(needed(a, b), needed(b, a))
 }
 
-// conditionOf returns the prospect of an expression of the type bool. It has only one result if the step decides the expression.
-func conditionOf(code []instruction, st *Step) prospect {
-	v := evaluate(code, st, nil, stepOperands)
-	if v.unknown != nil {
-		return prospectOf(code, st)
-	}
-	return prospect{mayBeTrue: v == truth(true), mayBeFalse: v == truth(false)}
+func (c condition) readsRuleState() bool {
+	return slices.ContainsFunc(c.code, func(in instruction) bool { return in.readsRuleState() })
 }
 
-// operandsOf returns the code of each operand of the last instruction of code.
-func operandsOf(code []instruction) [][]instruction {
-	end := len(code) - 1
-	operands := make([][]instruction, code[end].operands)
+// operands returns the operands of the last instruction of a condition, each with the result that is wanted of the whole.
+func (c condition) operands() []condition {
+	end := len(c.code) - 1
+	operands := make([]condition, c.code[end].operands)
 	for i := range slices.Backward(operands) {
 		start := end
-		for needed := 1; needed > 0; needed += code[start].operands - 1 {
+		for lacking := 1; lacking > 0; lacking += c.code[start].operands - 1 {
 			start--
 		}
-		operands[i], end = code[start:end], start
+		operands[i], end = condition{c.code[start:end], c.wanted}, start
 	}
 	return operands
-}
-
-func (p prospect) negated() prospect { return prospect{p.mayBeFalse, p.mayBeTrue, p.lacks} }
-
-func (p prospect) and(q prospect) prospect {
-	return prospect{p.mayBeTrue && q.mayBeTrue, p.mayBeFalse || q.mayBeFalse, cmp.Or(p.lacks, q.lacks)}
-}
-
-func (p prospect) or(q prospect) prospect { return p.negated().and(q.negated()).negated() }
-
-// choose returns the prospect of p ? a : b.
-func (p prospect) choose(a, b prospect) prospect {
-	return prospect{
-		mayBeTrue:  p.mayBeTrue && a.mayBeTrue || p.mayBeFalse && b.mayBeTrue,
-		mayBeFalse: p.mayBeTrue && a.mayBeFalse || p.mayBeFalse && b.mayBeFalse,
-		lacks:      cmp.Or(p.lacks, a.lacks, b.lacks),
-	}
 }
