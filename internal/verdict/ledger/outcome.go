@@ -47,9 +47,6 @@ const (
 	CauseLost
 	// LostCommit counts for a source how often an instance has lost steps in a failover or a restore. It is in no reporter's totals.
 	LostCommit
-	// Adopted counts the instances that were adopted, from feature.ListedOnce on. Its time is that of the last adoption by a state alone,
-	// as in a snapshot. It is in no reporter's totals.
-	Adopted
 )
 
 // A source counts these unchecked outcomes by itself, and sends the counts as spexv1.RecordCount.
@@ -84,6 +81,9 @@ const (
 	AlreadyBegun
 	// Unmatched is for a record that no entry of its mapping matches.
 	Unmatched
+	// Adopted counts the instances that were adopted, from feature.ListedOnce on. Its time is that of the last adoption by a state alone,
+	// as in a snapshot. It is in no reporter's totals.
+	Adopted
 )
 
 // firstRefusal is the outcome of a refusal without a reason. Refusals with a reason add the number of their typesv1.Reason.

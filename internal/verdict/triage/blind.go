@@ -191,7 +191,8 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 			case cannotFail(counts):
 				add(RuleCannotFail, c.Spec, 0, "%s", whyCannotFail(r)).Rule = r.GetName()
 			case c.LastStepTime == nil || evaluations(counts) > counts.GetUnchecked():
-			case listed && counts.GetUnchecked() > 0, counts.GetUnchecked() > rules.UncheckedUnderRule(counts):
+			case listed && counts.GetUnchecked() > 0:
+			case counts.GetUnchecked() > rules.UncheckedUnderRule(counts) && f.listsElsewhere(c.Spec, r.GetName(), list, req, resp.Checked):
 			case f.Specs[c.Spec].cameWithRollout(r):
 			case onlyLimitsRemovals(newest.Definition, r):
 			case r.GetWhen() != "":

@@ -32,6 +32,8 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 	b := &spexv1.BlindSpot{Spec: e.Spec, Total: e.Count, Count: e.Withdrawn, Text: e.Detail, Example: &spexv1.Occurrence{}}
 	outcome, _ := e.Outcome()
 	switch name := outcome.String(); {
+	case outcome == ledger.Adopted:
+		b.Kind = adoptedInstances
 	case !outcome.IsUnchecked(), outcome == ledger.Held, outcome == ledger.LostStep: // the list counts the last two elsewhere
 		return nil
 	case outcome.IsRefusal():
@@ -40,7 +42,7 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 		b.Kind, b.Reporter = LostCommit, e.Reporter
 	case sourceLosses[name].did != "":
 		b.Kind, b.Reporter, b.Reason = SourceLost, e.Reporter, name
-	case droppedTexts[name] != "", name == OrderUnknown, name == LacksStep, name == ShardLost, name == adoptedInstances:
+	case droppedTexts[name] != "", name == OrderUnknown, name == LacksStep, name == ShardLost:
 		b.Kind = name
 	default:
 		b.Kind = Unaccounted

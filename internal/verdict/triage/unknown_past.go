@@ -37,7 +37,7 @@ func (f ListInput) unknownPastOf(kind, spec string) unknownPast {
 	return past
 }
 
-// cases returns for how many instances at least a rule was left open.
+// cases returns the highest number of instances for which one rule was left open.
 func (p unknownPast) cases() (n uint64) {
 	for _, instances := range p.instances {
 		n = max(n, instances)
@@ -63,9 +63,12 @@ func (f ListInput) unknownPastSpots(spec string, req *spexv1.ListDeviationsReque
 		}
 		names := slices.Sorted(maps.Keys(past.instances))
 		open := wording.Count(len(names), "rule") + " (" + NameSuspended(names) + ")"
+		if inDoubt := f.uncheckedCountOf(b).instances; inDoubt > 0 { // an instance is a case again whenever its rule changes
+			b.Count = min(b.Count, inDoubt)
+		}
 		if kind == Adoption {
 			adopted, _ := f.adoptionsOf(spec)
-			b.Count = max(b.Count, adopted, f.uncheckedCountOf(b).instances)
+			b.Count = max(b.Count, adopted)
 			b.Text = fmt.Sprintf("Spex has adopted %s, and can check %s only against the steps since then.", wording.Count(b.Count, "instance"), open)
 		} else {
 			b.Text = fmt.Sprintf("Spex lacks earlier steps of %s, and can check %s only against the others.", wording.Count(b.Count, "instance"), open)
@@ -116,4 +119,18 @@ func (f ListInput) knownMarkOfAllRules(b *spexv1.BlindSpot, now time.Time) (mark
 		}
 	}
 	return mark
+}
+
+// listsElsewhere reports whether something still stands for the findings of a rule that are not under its own blind spot: an instance whose
+// past is unknown, or one of spots that has not ended.
+func (f ListInput) listsElsewhere(spec, rule string, spots []*spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) bool {
+	for _, kind := range []string{Adoption, Unseen} {
+		if f.uncheckedCountOf(&spexv1.BlindSpot{Kind: kind, Spec: spec}).instances > 0 {
+			return true
+		}
+	}
+	return slices.ContainsFunc(spots, func(b *spexv1.BlindSpot) bool {
+		standsForRule := b.Kind == Adoption || b.Kind == Unseen || b.Possible.GetRule() == rule
+		return b.Spec == spec && standsForRule && !f.hasEnded(b, req, checked)
+	})
 }
