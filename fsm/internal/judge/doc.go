@@ -132,6 +132,8 @@
 //     are counted, as with findings.
 //   - Close steps have the same reason whether or not they arrive in a correct order. Otherwise one race would have two lines in the list.
 //   - The ledger counts the instances that are gone, since an index with a bucket for each set of names would have no bound.
+//   - A rule that is possibly broken also has an unchecked finding. [Judge.ListOnce] keeps that finding out of the rule's own line, and so
+//     those that only the unknown past has caused.
 //
 // # Previous values
 //

@@ -73,7 +73,8 @@ func (f ListInput) uncheckedRules(req *spexv1.ListDeviationsRequest, checked []*
 			continue
 		}
 		b := f.uncheckedRule(info, f.unsettledUnchecked(req, checked, RuleUnchecked, spec, name))
-		if b.Count > 0 && (b.LastTime == nil || nanos(b.LastTime) >= nanos(req.GetSince())) {
+		last := cmp.Or(b.LastTime, info.GetCounts().GetLastUncheckedTime())
+		if b.Count > 0 && nanos(last) >= nanos(req.GetSince()) {
 			list = append(list, b)
 		}
 	}

@@ -7211,7 +7211,7 @@ type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "rule_unchecked", "rule_never_ran", "rule_cannot_fail", "older_version", "rollout", "no_steps", "learning", "pending",
 	// "held", "source_behind", "source_lost", "impossible_time", "out_of_order", "maybe_erased", "maybe_repeated",
-	// "never_begun", "refused", "dropped", "unaccounted", "too_late", "data_differs", "order_unknown", "lacks_step", "beginning_lost", "cause_lost", "lost_commit", "restored", "unsettled", "due", "log_ahead", "shard", "shard_lost", "truncated", "catalog" or "upgrade". There may be more.
+	// "never_begun", "refused", "dropped", "unaccounted", "too_late", "data_differs", "order_unknown", "lacks_step", "beginning_lost", "cause_lost", "lost_commit", "restored", "adoption", "unseen", "unsettled", "due", "log_ahead", "shard", "shard_lost", "truncated", "catalog" or "upgrade". There may be more.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Empty if it is about the namespace.
 	Spec string `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -7247,7 +7247,8 @@ type BlindSpot struct {
 	// The newest cases, and when the cluster received the last one.
 	Occurrences []*Occurrence          `protobuf:"bytes,58,rep,name=occurrences,proto3" json:"occurrences,omitempty"`
 	LastTime    *timestamppb.Timestamp `protobuf:"bytes,59,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
-	// For "rule_unchecked", "impossible_time", "order_unknown", "lacks_step" and "restored": how many instances are still in doubt.
+	// For "rule_unchecked", "impossible_time", "order_unknown", "lacks_step", "restored", "adoption" and "unseen": how many instances are
+	// still in doubt.
 	Instances uint64 `protobuf:"varint,60,opt,name=instances,proto3" json:"instances,omitempty"`
 	// Set if the line is one possible deviation. Its kind is then "order_unknown" or "lacks_step", and it counts instances.
 	Possible *v1.PossibleDeviation `protobuf:"bytes,1300,opt,name=possible,proto3" json:"possible,omitempty"`
