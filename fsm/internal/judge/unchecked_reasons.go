@@ -43,7 +43,7 @@ const (
 	// UncheckedRestored is set if the instance may lack steps because of a restore.
 	UncheckedRestored
 	// UncheckedAdoption is set if the steps before the adoption have left a rule open, and UncheckedUnseen if other unseen or missing steps
-	// may have. Such a rule is not in UncheckedRules, unless it was unchecked for another reason too.
+	// have. Such a rule is not in UncheckedRules, unless it was unchecked for another reason too.
 	UncheckedAdoption
 	UncheckedUnseen
 )
@@ -73,8 +73,7 @@ func (sv *SpecVersionState) UncheckedReasonsOf(in *Instance) UncheckedReasons {
 		reasons.UncheckedRules, impossible = sv.uncheckedAtTheEnd(in)
 	}
 	if elsewhere := in.Rules.GetListedElsewhere(); reasons.UncheckedRules&elsewhere != 0 {
-		lacksOtherSteps := !in.Adopted || len(in.Missing) > 0 || in.Possible.GetResynced()
-		reasons.Flags |= FlagIf(in.Adopted, UncheckedAdoption) | FlagIf(lacksOtherSteps, UncheckedUnseen)
+		reasons.Flags |= FlagIf(in.Rules.ListedAsAdoption, UncheckedAdoption) | FlagIf(in.Rules.ListedAsUnseen, UncheckedUnseen)
 		reasons.UncheckedRules &^= elsewhere
 	}
 	reasons.Flags |= FlagIf(impossible, UncheckedTime)

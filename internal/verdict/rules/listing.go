@@ -34,9 +34,11 @@ func (s *Set) ListOnce(res *Result, origin InstanceOrigin) {
 		}
 		if f.ListedAs == "" {
 			underRule |= s.rules[i].bit()
-		} else {
-			elsewhere |= s.rules[i].bit()
+			continue
 		}
+		elsewhere |= s.rules[i].bit()
+		res.State.ListedAsAdoption = res.State.ListedAsAdoption || f.ListedAs == ledger.AsAdoption
+		res.State.ListedAsUnseen = res.State.ListedAsUnseen || f.ListedAs == ledger.AsUnseen
 	}
 	if underRule|elsewhere == 0 {
 		return

@@ -21,7 +21,7 @@ func Clone(state *statev1.RuleState) *statev1.RuleState {
 		Totals: bytes.Clone(state.Totals), Deadlines: cloneDeadlines(state.Deadlines), Incomplete: state.Incomplete, Full: state.Full,
 		Broken: state.Broken, Unchecked: state.Unchecked, Late: state.Late, EventClock: state.EventClock, LogEnded: state.LogEnded,
 		IdleDue: state.IdleDue, ImpossibleSeq: state.ImpossibleSeq, Doubts: cloneAll(state.Doubts), Unseen: cloneAll(state.Unseen),
-		ListedElsewhere: state.ListedElsewhere,
+		ListedElsewhere: state.ListedElsewhere, ListedAsAdoption: state.ListedAsAdoption, ListedAsUnseen: state.ListedAsUnseen,
 	}
 	if state.Partial != nil {
 		c.Partial = proto.CloneOf(state.Partial)

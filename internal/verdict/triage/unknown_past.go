@@ -124,7 +124,7 @@ func (f ListInput) knownMarkOfAllRules(b *spexv1.BlindSpot, now time.Time) (mark
 // listsElsewhere reports whether something still stands for the findings of a rule that are not under its own blind spot: an instance whose
 // past is unknown, or one of spots that has not ended.
 func (f ListInput) listsElsewhere(spec, rule string, spots []*spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) bool {
-	for _, kind := range []string{Adoption, Unseen} {
+	for _, kind := range []string{Adoption, Unseen, Restored} {
 		if f.uncheckedCountOf(&spexv1.BlindSpot{Kind: kind, Spec: spec}).instances > 0 {
 			return true
 		}

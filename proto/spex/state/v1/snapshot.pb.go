@@ -3307,10 +3307,13 @@ type RuleState struct {
 	// Why rules are in incomplete or partial, the newest cause last. Such a rule counts the steps that it sees once it is named
 	// here. From feature level 12 on.
 	Unseen []*UnseenSteps `protobuf:"bytes,46,rep,name=unseen,proto3" json:"unseen,omitempty"`
-	// The rules in unchecked whose findings all have spex.types.v1.Finding.listed_as. From feature level 13 on.
-	ListedElsewhere uint64 `protobuf:"varint,47,opt,name=listed_elsewhere,json=listedElsewhere,proto3" json:"listed_elsewhere,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The rules in unchecked whose findings all have spex.types.v1.Finding.listed_as, and whether a finding was listed as "adoption",
+	// or as "unseen". From feature level 13 on.
+	ListedElsewhere  uint64 `protobuf:"varint,47,opt,name=listed_elsewhere,json=listedElsewhere,proto3" json:"listed_elsewhere,omitempty"`
+	ListedAsAdoption bool   `protobuf:"varint,48,opt,name=listed_as_adoption,json=listedAsAdoption,proto3" json:"listed_as_adoption,omitempty"`
+	ListedAsUnseen   bool   `protobuf:"varint,49,opt,name=listed_as_unseen,json=listedAsUnseen,proto3" json:"listed_as_unseen,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RuleState) Reset() {
@@ -3453,6 +3456,20 @@ func (x *RuleState) GetListedElsewhere() uint64 {
 		return x.ListedElsewhere
 	}
 	return 0
+}
+
+func (x *RuleState) GetListedAsAdoption() bool {
+	if x != nil {
+		return x.ListedAsAdoption
+	}
+	return false
+}
+
+func (x *RuleState) GetListedAsUnseen() bool {
+	if x != nil {
+		return x.ListedAsUnseen
+	}
+	return false
 }
 
 // UnseenSteps is one cause for which the totals of some rules lack steps.
@@ -7112,7 +7129,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\blast_seq\x18\x02 \x01(\x04R\alastSeq\x12H\n" +
 	"\x0erun_violations\x18\x03 \x03(\v2!.spex.state.v1.RunViolationRecordR\rrunViolations\x127\n" +
 	"\tspecified\x18\x04 \x03(\v2\x19.spex.types.v1.TransitionR\tspecified\x12=\n" +
-	"\ferror_policy\x18\x05 \x01(\v2\x1a.spex.types.v1.ErrorPolicyR\verrorPolicy\"\xd8\x04\n" +
+	"\ferror_policy\x18\x05 \x01(\v2\x1a.spex.types.v1.ErrorPolicyR\verrorPolicy\"\xb0\x05\n" +
 	"\tRuleState\x12\x16\n" +
 	"\x06totals\x18\x01 \x01(\fR\x06totals\x129\n" +
 	"\tdeadlines\x18\x02 \x03(\v2\x1b.spex.state.v1.RuleDeadlineR\tdeadlines\x12\x1e\n" +
@@ -7132,7 +7149,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06doubts\x18, \x03(\v2\x1c.spex.state.v1.DeadlineDoubtR\x06doubts\x12-\n" +
 	"\x06recall\x18- \x01(\v2\x15.spex.state.v1.RecallR\x06recall\x122\n" +
 	"\x06unseen\x18. \x03(\v2\x1a.spex.state.v1.UnseenStepsR\x06unseen\x12)\n" +
-	"\x10listed_elsewhere\x18/ \x01(\x04R\x0flistedElsewhere\";\n" +
+	"\x10listed_elsewhere\x18/ \x01(\x04R\x0flistedElsewhere\x12,\n" +
+	"\x12listed_as_adoption\x180 \x01(\bR\x10listedAsAdoption\x12(\n" +
+	"\x10listed_as_unseen\x181 \x01(\bR\x0elistedAsUnseen\";\n" +
 	"\vUnseenSteps\x12\x14\n" +
 	"\x05rules\x18\x01 \x01(\x04R\x05rules\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\"\n" +

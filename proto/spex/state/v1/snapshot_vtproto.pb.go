@@ -989,6 +989,30 @@ func (m *RuleState) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ListedAsUnseen {
+		i--
+		if m.ListedAsUnseen {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0x88
+	}
+	if m.ListedAsAdoption {
+		i--
+		if m.ListedAsAdoption {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0x80
+	}
 	if m.ListedElsewhere != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ListedElsewhere))
 		i--
@@ -3794,6 +3818,12 @@ func (m *RuleState) SizeVT() (n int) {
 	}
 	if m.ListedElsewhere != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.ListedElsewhere))
+	}
+	if m.ListedAsAdoption {
+		n += 3
+	}
+	if m.ListedAsUnseen {
+		n += 3
 	}
 	n += len(m.unknownFields)
 	return n
@@ -7596,6 +7626,46 @@ func (m *RuleState) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 48:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ListedAsAdoption", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.ListedAsAdoption = bool(v != 0)
+		case 49:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ListedAsUnseen", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.ListedAsUnseen = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
