@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -297,5 +298,114 @@ func TestAMissingStepTakesItsPlaceAtEveryAge(t *testing.T) {
 		if got := r.outcome(); got != "" {
 			t.Errorf("after %d further steps: %q", age, got)
 		}
+	}
+}
+
+// standing returns the accusations and possible deviations of the instance, the steps with an excused deadline, and the passed rules. It is
+// "-" if there are none.
+func (r *rental) standing() string {
+	list := []string{r.named()}
+	v, _ := r.shard.Instance(rentalKey)
+	for seq := v.FirstKept; seq <= v.Seq; seq++ {
+		st, _ := v.Step(seq)
+		ofDeadline := func(f *typesv1.Finding) bool { return judge.IsForMissingStep(f) && (f.Rule != "" || len(f.Key) > 0) }
+		if slices.ContainsFunc(st.Findings.List(), ofDeadline) {
+			list = append(list, fmt.Sprint("?", seq))
+		}
+	}
+	for _, rule := range r.shard.Rules("default", "rental") {
+		if n := rule.Counts.GetPassed(); n > 0 {
+			list = append(list, fmt.Sprint(rule.Rule.GetName(), "=", n))
+		}
+	}
+	return cmp.Or(strings.TrimSpace(strings.Join(list, " ")), "-")
+}
+
+// playStanding plays each script at the given level and, unless before is empty, at the level before it.
+func playStanding(t *testing.T, level uint32, cases []rentalCase) {
+	for _, tt := range cases {
+		t.Run(tt.name, func(t *testing.T) {
+			play := func(level uint32, want string) {
+				r := newRental(t, tt.file, level)
+				r.play(tt.script)
+				if got := r.standing(); got != want {
+					t.Errorf("level %d: got %q, want %q", level, got, want)
+				}
+			}
+			play(level, tt.want)
+			if tt.before != "" {
+				play(level-1, tt.before)
+			}
+		})
+	}
+}
+
+func TestAStepThatIsSentAgainEndsThePossibleDeadlineThatItMeets(t *testing.T) {
+	const (
+		paid, packed = "begin; pay t=2s; restore; wait; ", "begin; pack t=2s; restore; wait; "
+		lent         = "begin; lend data=k:a t=2s; lend data=k:b t=3s; restore; wait; "
+		billed       = "begin; bill data=due:DUE t=2s; restore; wait; "
+		baked        = "begin; bake t=2s; restore; wait; "
+		soon, back   = `rule "soon" is overdue (restore)`, `rule "back" is overdue (restore)`
+		stays, idle  = `timeout in state "packed" (restore)`, `timeout in state "hot" (restore)`
+		dropped, due = `rule "soon" is overdue (dropped) ?2`, `rule "due" is overdue (restore) ?2`
+		refused      = `rule "soon" is overdue (refused) ?2`
+	)
+	bill := strings.Replace(billed, "DUE", base.Add(time.Hour).Format(time.RFC3339), 1)
+	var lends, returns string
+	for i := range 10 {
+		lends += fmt.Sprintf("lend data=k:%d t=%ds; ", i, 2+i)
+		returns += fmt.Sprintf("; return data=k:%d t=%ds", (i+9)%10, 20+i)
+	}
+	allButOne := strings.Replace(returns, "data=k:1 ", "data=k:x ", 1)
+	playStanding(t, feature.MetAfterAll, []rentalCase{
+		{"as the last step", "depot", paid + "ship t=3s", "soon=1", soon + " ?2"},
+		{"before another step", "depot", paid + "deliver t=3h; ship t=3s", "soon=1", "soon=1"},
+		{"after a saved state", "depot", paid + strings.Repeat("note t=3s; ", 40) + "deliver t=3h; ship t=4s", "soon=1", soon + " ?2"},
+		{"and a later replay", "depot", paid + strings.Repeat("note t=3s; ", 40) + "ship t=5s; note t=4s; wait", "soon=1", ""},
+		{"and a replay of all", "depot", paid + "ship t=5s; note t=1.5s; wait", "soon=1", ""},
+		{"after a recovery", "depot", "begin; pay t=2s; recover; wait; ship t=3s", "soon=1", soon + " ?2"},
+		{"after an adoption", "depot", "->paid mode=snapshot spec=rental t=2s; note t=3s; restore; wait; ship t=4s", "soon=1", soon + " ?1"},
+		{"after a step without a time", "depot", "begin; pay; restore; wait; ship t=11m", "soon=1", soon + " ?2"},
+		{"after a migration", "depot", paid + "migrate depot; ship t=3s", "soon=1", soon + " ?2"},
+		{"with a learned model", "depot_learned", paid + "ship t=3s", "soon=1", soon + " ?2"},
+		{"that was dropped", "depot_learned", "begin; pay t=2s; ship t=3s missing=dropped; wait; ship t=3s", "soon=1", dropped},
+		{"that was refused", "depot", "begin; pay t=2s; ship t=3s missing=refused; wait; ship t=3s", "soon=1", "soon=1"},
+		{"that had no name", "depot", "begin; pay t=2s; - t=3s missing=dropped several=1; wait; ship t=3s", "soon=1", dropped},
+		{"that was missed first", "depot", "begin; pay t=2s; wait; - t=3s missing=dropped several=1; ship t=3s", "soon=1", dropped},
+		{"with a calculated deadline", "depot", bill + "settle t=3s", "due=1", due},
+		{"for one key", "depot", lent + "return data=k:b t=4s", back + " ?2 back=1", back + " ?2 ?3"},
+		{"for both keys", "depot", lent + "return data=k:a t=4s; return data=k:b t=5s", "back=2", back + " ?2 ?3"},
+		{"for many keys", "depot", "begin; " + lends + "restore; wait" + returns, "back=10", ""},
+		{"for all keys but one", "depot", "begin; " + lends + "restore; wait" + allButOne, back + " ?3 back=9", ""},
+		{"a state's timeout", "depot", packed + "ship t=3s", "-", stays + " ?2"},
+		{"the transition timeout", "kiln", baked + "close t=3s", "-", idle + " ?2"},
+		{"the timeout of a learned model", "kiln_learned", baked + "close t=3s", "-", idle + " ?2"},
+
+		{"too late", "depot", paid + "ship t=2h", soon + " ?2", ""},
+		{"too late for a calculated deadline", "depot", bill + "settle t=2h", due, ""},
+		{"too late for its own version", "depot", paid + "migrate depot_slower; ship t=90m", soon + " ?2", ""},
+		{"too late, and known", "depot", "begin; pay t=2s; ship id=s t=3s missing=refused; wait; ship id=s t=2h", "soon", "soon"},
+		{"too late, and judged again", "depot", paid + "deliver t=3h; ship t=2h", "soon", "soon"},
+		{"too late for a learned model", "depot_learned", "begin; pay t=2s; ship id=s missing=refused; wait; ship id=s t=2h", refused, ""},
+		{"too late for a learned timeout", "kiln_learned",
+			"begin; bake t=2s; close id=s t=3s missing=refused; wait; close id=s t=2h", "timeout", ""},
+		{"without a time", "depot", paid + "ship", soon + " ?2", ""},
+		{"with another action", "depot", paid + "note t=3s", soon + " ?2", ""},
+		{"with another key", "depot", lent + "return data=k:c t=4s", back + " ?2 ?3", ""},
+		{"without a key", "depot", lent + "return t=4s", back + " ?2 ?3", ""},
+		{"before the deadline began", "depot", lent + "return data=k:b t=1.5s", back + " ?2 ?3", ""},
+		{"in the same state", "depot", packed + "note t=3s", stays + " ?2", ""},
+		{"too late for a state", "depot", packed + "ship t=2h", stays + " ?2", ""},
+		{"too late for the transition timeout", "kiln", baked + "close t=5m", idle + " ?2", ""},
+		{"too late, before another step", "kiln", baked + "close t=5m30s; bake t=5m", idle + " ?2", "-"},
+	})
+}
+
+func TestAStepEndsAPossibleDeadlineFromBeforeTheUpgrade(t *testing.T) {
+	r := newRental(t, "depot", feature.MetAfterAll-1)
+	r.play("begin; pay t=2s; restore; wait; upgrade; ship t=3s")
+	if got := r.standing(); got != "soon=1" {
+		t.Errorf("got %q", got)
 	}
 }

@@ -72,6 +72,7 @@ func (p *stepPipeline) take(req *judge.StepRequest) Result {
 	at := p.findInsertionPoint(req)
 
 	// 4. Judge the step there: at the end of the history (this file), or at an earlier rank, by a replay (step_pipeline_late.go).
+	possibleBefore := p.in.Possible
 	judged := p.judgeAt(at, *req)
 
 	// 5. If the step cannot go to its insertion point, as when no replay reaches that far back, try the next best one
@@ -81,8 +82,12 @@ func (p *stepPipeline) take(req *judge.StepRequest) Result {
 		judged = p.judgeAt(at, *req)
 	}
 
-	// 6. Revise the verdicts of the other steps: commit the replay of a late step, or look for an order with fewer faults (this file).
+	// 6. Revise the verdicts of the other steps: commit the replay of a late step, or look for an order with fewer faults (this file). Then
+	// end the excused deadlines that the step has met.
 	withdrawn := p.reviseOthers(&judged)
+	if judged.seq != 0 {
+		p.judge.EndMetDeadlines(p.rec, p.version, judged.seq, possibleBefore)
+	}
 
 	// 7. Store the record, remember the request for a retry, and respond (this file).
 	return p.acknowledge(&judged, withdrawn, req)

@@ -268,6 +268,11 @@ const (
 	OwnNames = 13
 	// EarlierRivals: a new fault is not proved by the recent steps alone if an earlier step may change places with its step.
 	EarlierRivals = 13
+	// MetAfterAll: a step ends the possible deviation of a deadline or a timeout that it meets, also without a replay. A replay keeps that
+	// of a transition timeout which no step has met since a restore.
+	MetAfterAll = 13
+	// AwaitedCauses: the cause for which a held step still waits counts as missing as soon as it would explain a fault.
+	AwaitedCauses = 13
 	// ListedOnce: an unchecked finding says whether an adoption, other unseen steps or a possible deviation already stand for it in the
 	// list of deviations. A field that the step lacks is blamed before the unknown past.
 	ListedOnce = 13

@@ -113,7 +113,8 @@
 // steps since the backup. The judge follows the instance through all states to which these steps may have led (package missingstep).
 //
 //   - A step that only such a state allows has the verdict OK and an unchecked finding. As after a gap, no model learns it, and its run may
-//     be anywhere. A deadline that a missing step may have met is dropped when it falls due.
+//     be anywhere. A deadline that a missing step may have met is dropped when it falls due. A step that meets it after all ends its
+//     possible deviation ([Judge.EndMetDeadlines]).
 //   - Package rules alone says what a rule still knows, after missing steps and after gaps (rules/known.go). A gap is no missing step,
 //     since a gap shows the state after it, and existing rows can fill it.
 //   - A missing step is no step of the history. It takes no sequence number, and its entry ends when the step arrives.

@@ -268,6 +268,9 @@ func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Insta
 	// A restore from a backup may have lost a step that came in time, and a program does not send that step again. A source is read again,
 	// and so loses nothing.
 	nothingLost := req.Sourced || in.History.At(last).Time >= j.LastRestore.Ended
+	if !nothingLost && j.replaysExcusedTimeout(last) {
+		FaultExcuser{j, version, key, in}.excusesTimeout(last, due)
+	}
 	if !unreported || !nothingLost || !j.DeadlineApplies(version, TimeoutDeadline, in.State) {
 		return impossible
 	}
@@ -275,6 +278,15 @@ func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Insta
 		j.ReportTimeout(key, in, due)
 	}
 	return impossible
+}
+
+// replaysExcusedTimeout reports whether a replay runs, and a missing step had excused the timeout after the step seq before that replay.
+func (j *Judge) replaysExcusedTimeout(seq uint64) bool {
+	if j.replaying == nil || j.Entry.Level < feature.MetAfterAll {
+		return false
+	}
+	h := &j.replaying.stored.History
+	return h.Has(seq) && h.At(seq).hasExcuse(true)
 }
 
 // withdrawTimeout withdraws the reported transition timeout of an instance if the step req, which is about to be added, happened in time

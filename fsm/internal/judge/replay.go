@@ -63,7 +63,7 @@ func newReplayer(j *Judge, rec *InstanceRecord, version *SpecVersionState, from 
 	scratch, in := NewInstance()
 	scratch.Key, scratch.Spec, scratch.EarlierVersions = rec.Key, rec.Spec, rec.EarlierVersions
 	*in = *from
-	r := &replayer{replayResult: &replayResult{rec: scratch, requests: requests}, judge: j, version: version, in: in}
+	r := &replayer{replayResult: &replayResult{rec: scratch, requests: requests, stored: from}, judge: j, version: version, in: in}
 	if j.Entry.Level < feature.Overlap {
 		r.replayProgress = in.legacyProgressAt(base)
 	} else {
@@ -199,6 +199,8 @@ type replayResult struct {
 	// requests, in the order of the replay.
 	rec      *InstanceRecord
 	requests []ownAndImpliedSeq
+	// stored is the instance of which the replay has made its copy.
+	stored *Instance
 	// refused is the error with which the replay has ended early, or nil. The transition of the step with the sequence number refusedSeq
 	// could not be derived at its new rank.
 	refused    *refusal.Error

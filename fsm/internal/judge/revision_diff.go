@@ -281,15 +281,15 @@ func (rd *revisionDiff) keepEarlierPossibleDeviations() {
 
 // presentVersionMayAllow reports whether the present version may allow what the possible deviation d holds against the step seq, which is
 // from before a migration: it allows the transition, or has changed the timeout or the rule.
-func (rd *revisionDiff) presentVersionMayAllow(d *possible.Deviation, seq uint64) bool {
+func (w *findingWithdrawal) presentVersionMayAllow(d *possible.Deviation, seq uint64) bool {
 	if d.Kind == ledger.Step {
 		t := machine.TransitionOf(d.Transition)
-		return rd.version.allowsByName(t) || rd.version.Rollout != nil && rd.version.Rollout.rolloutVersion.allowsByName(t)
+		return w.version.allowsByName(t) || w.version.Rollout != nil && w.version.Rollout.rolloutVersion.allowsByName(t)
 	}
-	then, _ := rd.versions.At(seq, rd.version, nil)
-	change := rules.Compare(then.RuleSet, rd.version.RuleSet)
+	then, _ := w.versions.At(seq, w.version, nil)
+	change := rules.Compare(then.RuleSet, w.version.RuleSet)
 	if d.Kind == ledger.Timeout {
-		return !change.SameTimeout(d.Transition.GetFrom(), then.TimeSettings.Timeout == rd.version.TimeSettings.Timeout)
+		return !change.SameTimeout(d.Transition.GetFrom(), then.TimeSettings.Timeout == w.version.TimeSettings.Timeout)
 	}
 	return !change.SameRule(d.Rule)
 }

@@ -10,8 +10,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/debt"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -193,6 +195,115 @@ func (w *findingWithdrawal) stillCounts(version *SpecVersionState, t model.Trans
 	}
 	d, listed := version.Deviations.Get(&machine.DeviationStats{T: t})
 	return listed && d.Count > 0
+}
+
+// A deadline that a missing step may have met leaves the rule state when it falls due. What stays is a possible deviation, and an unchecked
+// finding at the step that opened it. If the missing step is then sent again, no replay may reach that deadline: the step follows all
+// others, or the model is learned. So the methods below compare each new step with the steps that have opened such deadlines.
+
+// EndMetDeadlines ends the possible deviations of the deadlines and timeouts that a missing step has excused, and that the new step seq has
+// met in time. It also ends that of a timeout which the step has proved. The parameter before has what the instance's field Possible had
+// before that step. The caller must store rec.
+func (j *Judge) EndMetDeadlines(rec *InstanceRecord, version *SpecVersionState, seq uint64, before *statev1.Possibilities) {
+	if !before.GetExcused() || j.Entry.Level < feature.MetAfterAll || rec.Live.History.At(seq).Kind == StepSetAside {
+		return
+	}
+	h := &rec.Live.History
+	next := h.At(seq).T
+	for _, d := range before.Deviations {
+		expected := d.Kind == ledger.Overdue && slices.Contains(version.RuleSet.Expects(d.Rule), next.Action)
+		fromState := d.Kind == ledger.Timeout && d.Transition.GetFrom() == next.From
+		if !expected && !fromState || possible.OutcomeOf(d) != ledger.LacksStep {
+			continue
+		}
+		w := newWithdrawal(j, rec, version, "")
+		for _, opener := range w.counted.excusedOpeners(d) {
+			proved := fromState && h.Has(opener) && h.At(opener).MissedTransitionTimeout()
+			if proved || w.isMetBy(d, opener, seq) {
+				w.takeBackExcuse(d, opener)
+			}
+		}
+	}
+}
+
+// isMetBy reports whether the step seq has met the deadline that the step opener has opened, and that the possible deviation d names. It is
+// false if the history does not tell when that deadline fell due.
+func (w *findingWithdrawal) isMetBy(d *possible.Deviation, opener, seq uint64) bool {
+	in, h := w.counted, &w.counted.History
+	if !h.Has(opener) || h.Rank(opener) >= h.Rank(seq) {
+		return false
+	}
+	datedByRows := h.At(opener).Kind.afterGap() && (in.Rows.Record != nil || h.At(opener).Extra.GetEntered() != 0)
+	if datedByRows || opener <= in.Migrated && w.presentVersionMayAllow(d, opener) {
+		return false
+	}
+	ruleStep := func(seq uint64) rules.Step {
+		st := h.At(seq)
+		return w.judge.baseRuleStep(w.version, in, seq, &StepRequest{StepPayload: st.StepPayload, Arrived: st.arrived()})
+	}
+	first, next := ruleStep(opener), ruleStep(seq)
+	first.TransitionTimeout = w.version.TimeSettings.Timeout
+	return w.version.RuleSet.MeetsDropped(d.Rule, &first, &next)
+}
+
+// takeBackExcuse removes what stands for the excused deadline of the step opener: its unchecked finding, and its part in the possible
+// deviation d, also in the saved states. It counts the rule as passed, unless a replay has ended that deadline already.
+func (w *findingWithdrawal) takeBackExcuse(d *possible.Deviation, opener uint64) {
+	in, was := w.counted, w.counted.PossibleDeviations()
+	if i := w.version.RuleSet.Index(d.Rule); i >= 0 && slices.Contains(in.excusedOpeners(was.Find(d)), opener) {
+		w.correctPassed(nil, []uint64{1 << i})
+	}
+	in.Possible = in.withoutOpener(in.Possible, d, opener)
+	in.Saved = slices.Clone(in.Saved)
+	for i, saved := range in.Saved {
+		if rest := in.withoutOpener(saved.Possible, d, opener); rest != saved.Possible {
+			in.Saved[i] = proto.CloneOf(saved)
+			in.Saved[i].Possible = rest
+		}
+	}
+	st := *in.History.At(opener)
+	st.Findings = FindingsOf(slices.DeleteFunc(slices.Clone(st.Findings.List()), func(f *typesv1.Finding) bool { return isExcuseOf(d, f) }))
+	in.History.Set(opener, st)
+	w.judge.countPossible(w.key, in, was, in.PossibleDeviations())
+}
+
+// withoutOpener returns a copy of p in which the possible deviation d lacks the step opener, or p itself if it does not have that step. p
+// belongs to the instance or to one of its saved states.
+func (in *Instance) withoutOpener(p *statev1.Possibilities, d *possible.Deviation, opener uint64) *statev1.Possibilities {
+	list := possible.List(p.GetDeviations())
+	openers := in.excusedOpeners(list.Find(d))
+	i := slices.Index(openers, opener)
+	if i < 0 {
+		return p
+	}
+	list = list.WithSteps(d, slices.Concat(openers[:i], openers[i+1:]))
+	p = copyOfPossibilities(p)
+	p.Deviations, p.Excused = list, p.Excused && len(list.Of(ledger.LacksStep)) > 0
+	return p
+}
+
+// excusedOpeners returns the sorted sequence numbers of the steps whose deadlines the possible deviation d stands for. The history supplies
+// the steps that d is too short to list. d may be nil.
+func (in *Instance) excusedOpeners(d *possible.Deviation) []uint64 {
+	if !possible.MayOmitSteps(d) {
+		return d.GetSeqs()
+	}
+	openers := []uint64{d.Seqs[0]}
+	for seq := max(d.Seqs[0]+1, in.History.First); seq < d.Seqs[1]; seq++ {
+		st := in.History.At(seq)
+		sameState := d.Kind != ledger.Timeout || d.Transition.GetFrom() == st.T.To
+		if sameState && slices.ContainsFunc(st.Findings.List(), func(f *typesv1.Finding) bool { return isExcuseOf(d, f) }) {
+			openers = append(openers, seq)
+		}
+	}
+	return append(openers, d.Seqs[1:]...)
+}
+
+// isExcuseOf reports whether f is an unchecked finding that stands for an excused deadline of the rule of d or, if d names no rule, for an
+// excused timeout.
+func isExcuseOf(d *possible.Deviation, f *typesv1.Finding) bool {
+	ofDeadline := f.Rule == d.Rule && (f.Rule != "" || len(f.Key) > 0)
+	return ofDeadline && f.Kind == rules.Unchecked && standsForExcusedFault(f)
 }
 
 // reingestWithdrawal takes back what was counted for an instance that is replaced because its source is read again (a re-ingest), as far as

@@ -171,6 +171,24 @@ func (l List) With(d *Deviation) List {
 	return l
 }
 
+// WithSteps returns the list in which the element with the same ledger key as like has only the given steps, which must be sorted. Without
+// any step, that element is gone.
+func (l List) WithSteps(like *Deviation, seqs []uint64) List {
+	i := l.index(like)
+	if i < 0 {
+		return l
+	}
+	if len(seqs) == 0 {
+		return slices.Concat(l[:i], l[i+1:])
+	}
+	l = slices.Clone(l)
+	l[i] = OnlyAt(l[i], seqs[0])
+	return l.With(&Deviation{Kind: like.Kind, Transition: like.Transition, Rule: like.Rule, Reason: like.Reason, Seqs: seqs})
+}
+
+// MayOmitSteps reports whether a possible deviation may have further steps between the first two that it lists.
+func MayOmitSteps(d *Deviation) bool { return len(d.GetSeqs()) == maxSteps }
+
 // Where returns the possible deviations for which a condition holds.
 func (l List) Where(holds func(*Deviation) bool) (some List) {
 	for _, d := range l {

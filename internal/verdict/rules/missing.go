@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -55,6 +56,30 @@ func (s *Set) Drop(state *statev1.RuleState, f *typesv1.Finding) {
 		late := s.lateFinding(d)
 		return late.Seq == f.Seq && late.Rule == f.Rule && slices.Equal(late.Key, f.Key)
 	})
+}
+
+// MeetsDropped reports whether the step next is proved to meet a deadline that Drop has removed. The step opener has opened that deadline
+// for the named rule or, if rule is empty, for the stay in its state. A deadline whose length depends on earlier steps is never met.
+func (s *Set) MeetsDropped(rule string, opener, next *Step) bool {
+	limit, listed := s.timeouts[opener.To]
+	within := value{n: numberOf(cmp.Or(limit, opener.TransitionTimeout))}
+	stays := next.Stays || listed && next.From == next.To
+	closes := next.From == opener.To && !stays
+	if i := s.Index(rule); i >= 0 {
+		r := s.rules[i]
+		unknown := value{unknown: &unknownReason{reason: noTotals}}
+		within = r.run(opener, slices.Repeat([]value{unknown}, len(r.totals)+len(r.previous)))
+		key, lacksKey := (&stepCheck{Step: opener, set: s}).key(r)
+		nextKey, nextLacksKey := (&stepCheck{Step: next, set: s}).key(r)
+		sameKey := lacksKey == nil && nextLacksKey == nil && key == nextKey
+		closes = sameKey && len(next.Maybe) == 0 && slices.Contains(r.Expect, next.Action)
+	}
+	if !closes || next.Gap != nil || within.unknown != nil {
+		return false
+	}
+	d := opener.deadline(within.n, false)
+	met, impossible := next.Meets(&d, false)
+	return met && !impossible
 }
 
 // explainMissing returns the explanation of a finding that is unchecked or withdrawn because a missing step could explain it. id identifies
