@@ -226,6 +226,9 @@ func (r *rental) play(script string) {
 		case "wait":
 			r.wait()
 			continue
+		case "tick":
+			r.fireDue()
+			continue
 		case "judge":
 			r.judge()
 			continue
@@ -257,6 +260,11 @@ func (r *rental) play(script string) {
 // wait lets all deadlines pass.
 func (r *rental) wait() {
 	r.now = r.now.Add(3 * time.Hour)
+	r.fireDue()
+}
+
+// fireDue does what the timers would do now.
+func (r *rental) fireDue() {
 	for range 10 {
 		due, _ := r.shard.Due(r.now, 1)
 		if len(due) == 0 {

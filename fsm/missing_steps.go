@@ -294,36 +294,70 @@ func (m missingStepRecorder) hasArrived(c *statev1.Step) bool {
 
 // A held step waits for an earlier step that it names as its cause. A cause that never comes is a missing step. Nothing tells its action,
 // and it may have had causes of its own. So its entry stands for any steps, from the stored step before the cause until the held step.
+// A cause that would explain a fault gets its entry before the hold ends. That entry also stands for the held step itself.
 
 // recordCauses records as missing, and counts, the causes for which the held step st of a live instance has waited in vain. ids are their
 // request ids.
 func (m missingStepRecorder) recordCauses(rec *judge.InstanceRecord, st heldStep, ids []string) {
-	in := rec.Instance()
-	if in == nil || !m.active() || m.entry.Level < feature.AllHoles {
+	if rec.Instance() == nil || !m.active() || m.entry.Level < feature.AllHoles {
 		return
 	}
-	version := m.judge.Spec(in.Spec)
 	for _, id := range ids {
-		_, isHeld := m.shard.heldStepsOf(rec.Key).find(id)
-		hasArrived := isHeld || id == spec.Initialisation || id == st.cmd.GetRequestId()
-		if hasArrived || hasMissingRequest(in.Missing, id) || in.Rules.GetEventClock() {
+		if entry := m.entryForCause(rec, st, id); entry != nil {
+			m.recordCause(rec, st, entry)
+		}
+	}
+}
+
+// recordAwaitedCauses records as missing the causes for which the held steps of a live instance still wait, if they would explain one of
+// its faults. Otherwise a step that overtakes a held one would be a deviation until the hold ends. It records a cause only if a replay can
+// take the excuse back when that cause arrives. arriving is the request id of the step that is being applied, or empty. rec may be nil.
+func (m missingStepRecorder) recordAwaitedCauses(rec *judge.InstanceRecord, arriving string) {
+	in := rec.Instance()
+	if in == nil || in.Deviations == nil || m.entry.Level < feature.AwaitedCauses {
+		return
+	}
+	x := judge.FaultExcuser{Judge: m.judge, Version: m.judge.Spec(in.Spec), Key: rec.Key, In: in}
+	for _, st := range m.shard.heldStepsOf(rec.Key).all() {
+		if st.cmd.GetEventTime() == 0 || !judge.MayMove(st.cmd) || !scopeOf(st.cmd).Has(in.Spec.Name) {
 			continue
 		}
-		until := min(cmp.Or(st.cmd.GetEventTime(), st.arrived), st.arrived)
-		earliest := min(until-int64(m.shard.causeTimeout(rec)), remembersRequestsSince(rec))
-		if millis, dated := requests.TimeOf(id); dated {
-			earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - version.TimeSettings.Tolerance
+		for _, id := range judge.WithoutID(m.shard.findCauses(rec, st.cmd).missing, arriving) {
+			if entry := m.entryForCause(rec, st, id); entry != nil && x.MayExcuseUntilArrival(entry) {
+				m.recordCause(rec, st, entry)
+			}
 		}
-		missingStep := &statev1.MissingStep{
-			Reason: missingstep.Cause, Request: unnamedRequestHash(id), From: in.QuietSince(earliest), EventTime: until,
-			Until: in.LatestTimeBeforeHeld(st.cmd, until, version.TimeSettings.Tolerance), Seq: in.Seq, MayLower: version.HasNegativeAmounts(in),
-		}
-		if st.cmd.GetEventTime() == 0 || !m.judge.ReordersSteps(version, in) { // the held step will be appended, not inserted by its time
-			missingStep.Until = m.entry.Now
-		}
-		m.excuseBy(rec, version, in.Missing.With(missingStep))
-		m.judge.Ledger.CountOne(lostCausesKey(rec), m.entry.Now, m.shard.outcomes.exampleOf(rec, st.cmd, ledger.CauseLost))
 	}
+}
+
+// entryForCause returns the missing step for the request with the given id, which the held step st names as its cause. It returns nil if
+// that request has arrived, or is recorded as missing.
+func (m missingStepRecorder) entryForCause(rec *judge.InstanceRecord, st heldStep, id string) *statev1.MissingStep {
+	in, version := rec.Live, m.judge.Spec(rec.Live.Spec)
+	_, isHeld := m.shard.heldStepsOf(rec.Key).find(id)
+	hasArrived := isHeld || id == spec.Initialisation || id == st.cmd.GetRequestId()
+	if hasArrived || hasMissingRequest(in.Missing, id) || in.Rules.GetEventClock() {
+		return nil
+	}
+	until := min(cmp.Or(st.cmd.GetEventTime(), st.arrived), st.arrived)
+	earliest := min(until-int64(m.shard.causeTimeout(rec)), remembersRequestsSince(rec))
+	if millis, dated := requests.TimeOf(id); dated {
+		earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - version.TimeSettings.Tolerance
+	}
+	entry := &statev1.MissingStep{
+		Reason: missingstep.Cause, Request: unnamedRequestHash(id), From: in.QuietSince(earliest), EventTime: until,
+		Until: in.LatestTimeBeforeHeld(st.cmd, until, version.TimeSettings.Tolerance), Seq: in.Seq, MayLower: version.HasNegativeAmounts(in),
+	}
+	if st.cmd.GetEventTime() == 0 || !m.judge.ReordersSteps(version, in) { // the held step will be appended, not inserted by its time
+		entry.Until = m.entry.Now
+	}
+	return entry
+}
+
+// recordCause adds entry, the missing step for a cause of the held step st, to a live instance, and counts it.
+func (m missingStepRecorder) recordCause(rec *judge.InstanceRecord, st heldStep, entry *statev1.MissingStep) {
+	m.excuseBy(rec, m.judge.Spec(rec.Live.Spec), rec.Live.Missing.With(entry))
+	m.judge.Ledger.CountOne(lostCausesKey(rec), m.entry.Now, m.shard.outcomes.exampleOf(rec, st.cmd, ledger.CauseLost))
 }
 
 // lostCausesKey returns the key under which the ledger counts the causes that held steps have waited for in vain, for the specification of

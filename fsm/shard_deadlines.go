@@ -311,6 +311,7 @@ func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
 		res.Fired = s.fireDeadlines(rec, cmp.Or(c.GetUntil(), s.machine.Now))
 		if res.Fired {
 			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.OrderSearchTrigger{ByTimer: true})
+			s.missingSteps().recordAwaitedCauses(rec, "")
 			s.storeRecord(rec)
 		}
 		if at, due := rec.Live.PauseSearchAt(); due && at < s.machine.Now {

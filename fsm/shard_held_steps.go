@@ -260,6 +260,7 @@ func (s *Shard) holdStep(rec *judge.InstanceRecord, key Key, c *statev1.Step) Re
 		rec.ForgetLost(c.GetRequestId())
 		s.storeRecord(rec)
 	}
+	s.missingSteps().recordAwaitedCauses(rec, "")
 	res := s.heldResponse(rec, key, st)
 	s.judge.ActivityOf(res.Spec).Held++
 	// The new step may wait for an earlier held step whose sender does not know what came before it. That held step may in turn have waited

@@ -594,3 +594,54 @@ func TestDeadlinesBetweenOutboxes(t *testing.T) {
 		}
 	}
 }
+
+func TestAStepThatOvertakesAHeldStepIsNotAccused(t *testing.T) {
+	const (
+		ship, deliver, pay = "; ship id=s after=p t=3s", "; deliver t=9s", "; pay id=p t=2s"
+		overtaken          = "begin" + ship + deliver
+		doubted            = "new --[deliver]-> delivered (cause)"
+		adopted            = "->paid mode=snapshot spec=rental t=2s"
+	)
+	late := "begin; bill t=2s data=due:" + base.Add(time.Minute).Format(time.RFC3339) + "; settle after=p t=4s; tick"
+	playStanding(t, feature.AwaitedCauses, []rentalCase{
+		{"while the hold lasts", "depot", overtaken, doubted, "deliver"},
+		{"if the held step arrives second", "depot", "begin" + deliver + ship, doubted, "deliver"},
+		{"if it names the beginning", "depot", "begin" + ship + "; deliver after=__initialisation__ t=9s", "-", "-"},
+		{"if the cause is held too", "depot", overtaken + "; pay id=p after=n t=2s", doubted, "deliver"},
+		{"after one of two causes", "depot", "begin; ship id=s after=p,n t=3s" + deliver + "; note id=n t=1.5s", doubted, "deliver"},
+		{"after the cause", "depot", overtaken + pay, "soon=1", "soon=1"},
+		{"after a chain of causes", "depot", overtaken + "; pay id=p after=n t=2s; note id=n t=1.5s", "soon=1", "soon=1"},
+		{"if the cause never comes", "depot", overtaken + "; wait", "new --[ship]-> shipped (cause)", "new --[ship]-> shipped (cause)"},
+		{"a fault after the cause", "depot", overtaken + "; note id=p t=2s", "ship", "ship"},
+		{"a second delivery", "depot", overtaken + "; deliver t=12s", "deliver; " + doubted, "deliver; deliver"},
+		{"a second delivery after the cause", "depot", overtaken + "; deliver t=12s" + pay, "deliver soon=1", "deliver soon=1"},
+		{"a fault before the held step", "depot", "begin; deliver t=2s; note after=v7:9m t=9m30s", "deliver", "deliver"},
+		{"a fault that nothing explains", "depot", "begin" + ship + "; fly t=9s", "fly", "fly"},
+		{"a correct step", "depot", "begin" + ship + "; note t=9s", "-", "-"},
+		{"a deadline", "kiln", "begin; close after=p t=3s; bake t=2s; tick", `timeout in state "hot" (cause) ?2`, "timeout"},
+		{"a deadline that was met", "kiln", "begin; close after=p t=4s; bake t=2s; tick; bake id=p t=3s", "-", "-"},
+		{"a deadline that was missed", "kiln", "begin; close after=p t=5m; bake t=2s; tick; bake id=p t=4m30s", "timeout", "timeout"},
+		{"a deadline that no replay reaches", "depot", adopted + "; wait; note after=p t=4s; note id=p t=3s", "soon", "soon"},
+		{"a rule's deadline", "depot", late, `rule "due" is overdue (cause) ?2`, "due"},
+		{"a rule's deadline that was met", "depot", late + "; note id=p t=3s", "due=1", "due=1"},
+		{"a rule's deadline that was missed", "depot", strings.Replace(late, "settle", "note", 1) + "; note id=p t=3s; tick", "due", "due"},
+		{"a learned model", "depot_learned", overtaken, "deliver", "deliver"},
+	})
+}
+
+func TestAnAwaitedCauseIsCountedOnceUntilItArrives(t *testing.T) {
+	const overtaken = "begin; ship after=p t=3s; deliver t=9s; deliver t=12s"
+	for script, want := range map[string]uint64{overtaken: 1, overtaken + "; wait": 1, overtaken + "; pay id=p t=2s": 0} {
+		r := newRental(t, "depot", feature.AwaitedCauses)
+		r.play(script)
+		entries, _ := r.shard.Ledger("default", "")
+		i := slices.IndexFunc(entries, func(e *ledger.Entry) bool { return e.Key == lostCausesKey(r.shard.loadRecord(rentalKey)) })
+		var got uint64
+		if i >= 0 {
+			got = entries[i].Count - entries[i].Withdrawn
+		}
+		if got != want {
+			t.Errorf("%d causes are counted after %s, want %d", got, script, want)
+		}
+	}
+}

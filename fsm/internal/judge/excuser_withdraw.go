@@ -184,6 +184,29 @@ func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
 	}
 }
 
+// MayExcuseUntilArrival reports whether m, a missing step that the instance does not list, would explain a fault that is held against it,
+// and a replay could judge that fault again if the step arrives.
+func (x FaultExcuser) MayExcuseUntilArrival(m *statev1.MissingStep) bool {
+	if !x.Judge.ReordersSteps(x.Version, x.In) || len(x.In.Missing) >= missingstep.MaxSteps {
+		return false
+	}
+	h, first := &x.In.History, x.FirstSeqAfterMissing(m)
+	bases := x.In.SavedStatesBefore(x.In.FirstRankFrom(first))
+	if len(bases) == 0 || AnyOverdue(bases[0].Rules) || first <= x.In.Migrated {
+		return false
+	}
+	x.In = new(*x.In)
+	x.In.Missing = x.In.Missing.With(m)
+	for seq := max(first-1, h.First); h.Has(seq); seq++ {
+		st := h.At(seq)
+		explainsTimeout := st.MissedTransitionTimeout() && x.mayHaveLeftState(seq, st.T.To, x.Version.TimeoutDueAfter(st))
+		if explainsTimeout || seq >= first && x.ExplainsStep(seq) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(x.Version.RuleSet.Reported(x.In.Rules), x.mayHaveMetDeadline)
+}
+
 // AnyForgotten reports whether the missing step m may explain a finding whose step has left the history (a forgotten finding), which no
 // replay can reach. That holds if the instance's first finding of the same deviation may have happened after m. Later findings of that
 // deviation may still be in the history.
