@@ -304,9 +304,27 @@ func (m missingStepRecorder) recordCauses(rec *judge.InstanceRecord, st heldStep
 	}
 	for _, id := range ids {
 		if entry := m.entryForCause(rec, st, id); entry != nil {
-			m.recordCause(rec, st, entry)
+			m.excuseBy(rec, m.judge.Spec(rec.Live.Spec), rec.Live.Missing.With(entry))
+		} else if !m.endWaitForCause(rec, id) {
+			continue
 		}
+		m.judge.Ledger.CountOne(lostCausesKey(rec), m.entry.Now, m.shard.outcomes.exampleOf(rec, st.cmd, ledger.CauseLost))
 	}
+}
+
+// endWaitForCause records that no step is held any more for the cause with a request id. It reports whether the instance had an entry for
+// that cause from during the hold.
+func (m missingStepRecorder) endWaitForCause(rec *judge.InstanceRecord, id string) bool {
+	in := rec.Live
+	i := indexOfCause(in.Missing, id)
+	if i < 0 || !in.Missing[i].HeldFor {
+		return false
+	}
+	in.Missing = slices.Clone(in.Missing)
+	in.Missing[i] = proto.CloneOf(in.Missing[i])
+	in.Missing[i].HeldFor = false
+	m.shard.storeRecord(rec)
+	return true
 }
 
 // recordAwaitedCauses records as missing the causes for which the held steps of a live instance still wait, if they would explain one of
@@ -324,7 +342,8 @@ func (m missingStepRecorder) recordAwaitedCauses(rec *judge.InstanceRecord, arri
 		}
 		for _, id := range judge.WithoutID(m.shard.findCauses(rec, st.cmd).missing, arriving) {
 			if entry := m.entryForCause(rec, st, id); entry != nil && x.MayExcuseUntilArrival(entry) {
-				m.recordCause(rec, st, entry)
+				entry.HeldFor = true
+				m.excuseBy(rec, x.Version, in.Missing.With(entry))
 			}
 		}
 	}
@@ -354,12 +373,6 @@ func (m missingStepRecorder) entryForCause(rec *judge.InstanceRecord, st heldSte
 	return entry
 }
 
-// recordCause adds entry, the missing step for a cause of the held step st, to a live instance, and counts it.
-func (m missingStepRecorder) recordCause(rec *judge.InstanceRecord, st heldStep, entry *statev1.MissingStep) {
-	m.excuseBy(rec, m.judge.Spec(rec.Live.Spec), rec.Live.Missing.With(entry))
-	m.judge.Ledger.CountOne(lostCausesKey(rec), m.entry.Now, m.shard.outcomes.exampleOf(rec, st.cmd, ledger.CauseLost))
-}
-
 // lostCausesKey returns the key under which the ledger counts the causes that held steps have waited for in vain, for the specification of
 // the instance in rec.
 func lostCausesKey(rec *judge.InstanceRecord) ledger.Key {
@@ -370,7 +383,8 @@ func lostCausesKey(rec *judge.InstanceRecord) ledger.Key {
 // the count of causes that never came. id is the step's request id. The parameter before has the instance's missing steps from before the
 // step was applied.
 func (m missingStepRecorder) uncountArrivedCause(rec *judge.InstanceRecord, before missingstep.Steps, id string) {
-	if awaitsCause(before, id) && !awaitsCause(*rec.MissingSteps(), id) {
+	i := indexOfCause(before, id)
+	if i >= 0 && !before[i].HeldFor && !awaitsCause(*rec.MissingSteps(), id) {
 		m.judge.Ledger.Withdraw(lostCausesKey(rec), 1)
 	}
 }
@@ -402,7 +416,12 @@ func hasMissingRequest(missingSteps missingstep.Steps, id string) bool {
 // awaitsCause reports whether the step with a request id is among an instance's missing steps because a held step has named it as its
 // cause, and has waited for it in vain.
 func awaitsCause(missingSteps missingstep.Steps, id string) bool {
-	return slices.ContainsFunc(missingSteps, func(m *statev1.MissingStep) bool {
+	return indexOfCause(missingSteps, id) >= 0
+}
+
+// indexOfCause returns the index of the entry for the cause with a request id, or -1.
+func indexOfCause(missingSteps missingstep.Steps, id string) int {
+	return slices.IndexFunc(missingSteps, func(m *statev1.MissingStep) bool {
 		return m.Reason == missingstep.Cause && m.Request == unnamedRequestHash(id)
 	})
 }

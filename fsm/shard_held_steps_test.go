@@ -629,9 +629,10 @@ func TestAStepThatOvertakesAHeldStepIsNotAccused(t *testing.T) {
 	})
 }
 
-func TestAnAwaitedCauseIsCountedOnceUntilItArrives(t *testing.T) {
+func TestAnAwaitedCauseIsLostOnlyAfterTheHold(t *testing.T) {
 	const overtaken = "begin; ship after=p t=3s; deliver t=9s; deliver t=12s"
-	for script, want := range map[string]uint64{overtaken: 1, overtaken + "; wait": 1, overtaken + "; pay id=p t=2s": 0} {
+	const arrives = "; pay id=p t=2s"
+	for script, want := range map[string]uint64{overtaken: 0, overtaken + arrives: 0, overtaken + "; wait": 1, overtaken + "; wait" + arrives: 0} {
 		r := newRental(t, "depot", feature.AwaitedCauses)
 		r.play(script)
 		entries, _ := r.shard.Ledger("default", "")

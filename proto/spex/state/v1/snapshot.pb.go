@@ -4852,7 +4852,9 @@ type MissingStep struct {
 	Position *v1.Position `protobuf:"bytes,20,opt,name=position,proto3" json:"position,omitempty"`
 	Again    int64        `protobuf:"varint,21,opt,name=again,proto3" json:"again,omitempty"`
 	// Set if the mark is for steps that a database has lost.
-	Undone        *Undone `protobuf:"bytes,22,opt,name=undone,proto3" json:"undone,omitempty"`
+	Undone *Undone `protobuf:"bytes,22,opt,name=undone,proto3" json:"undone,omitempty"`
+	// For a cause: a held step still waits for it, so it is not counted as lost. From feature level 13 on.
+	HeldFor       bool `protobuf:"varint,23,opt,name=held_for,json=heldFor,proto3" json:"held_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5004,6 +5006,13 @@ func (x *MissingStep) GetUndone() *Undone {
 		return x.Undone
 	}
 	return nil
+}
+
+func (x *MissingStep) GetHeldFor() bool {
+	if x != nil {
+		return x.HeldFor
+	}
+	return false
 }
 
 // Possibilities is what the missing steps of an instance may have done so far, and what else is in doubt about it.
@@ -7284,7 +7293,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\vexact_since\x18\x05 \x01(\x03R\n" +
 	"exactSince\x12(\n" +
 	"\x10searches_paid_at\x18\x06 \x01(\x04R\x0esearchesPaidAt\x12*\n" +
-	"\x11searches_in_pause\x18\a \x01(\bR\x0fsearchesInPause\"\xea\x03\n" +
+	"\x11searches_in_pause\x18\a \x01(\bR\x0fsearchesInPause\"\x85\x04\n" +
 	"\vMissingStep\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -7304,7 +7313,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06merged\x18\x0e \x01(\bR\x06merged\x123\n" +
 	"\bposition\x18\x14 \x01(\v2\x17.spex.types.v1.PositionR\bposition\x12\x14\n" +
 	"\x05again\x18\x15 \x01(\x03R\x05again\x12-\n" +
-	"\x06undone\x18\x16 \x01(\v2\x15.spex.state.v1.UndoneR\x06undoneB\n" +
+	"\x06undone\x18\x16 \x01(\v2\x15.spex.state.v1.UndoneR\x06undone\x12\x19\n" +
+	"\bheld_for\x18\x17 \x01(\bR\aheldForB\n" +
 	"\n" +
 	"\b_version\"\xfd\x01\n" +
 	"\rPossibilities\x12\x16\n" +
