@@ -53,6 +53,8 @@ type listedInstanceRecord struct {
 	// CacheEntry has the instance's record, and the summary by which it is indexed. If the record has changed since the last checkpoint,
 	// this is the cache's own entry. Otherwise it was made from the store for this query.
 	*recordstore.CacheEntry
+	// ruledOut is set in place of CacheEntry if the query's filter on metadata is known to rule out the stored instance.
+	ruledOut recordstore.SiftOutcome
 }
 
 // sift reports whether a sieve, which is a filter on metadata, rules out the found instance. If so, it adds the instance to the sieve's
@@ -61,7 +63,10 @@ func (h listedInstanceRecord) sift(by *sieve.Sieve) (ruledOut bool) {
 	if by == nil {
 		return false
 	}
-	fails, lacksKey := h.TestMeta(by.Tests)
+	fails, lacksKey := h.ruledOut == recordstore.FailsTest, h.ruledOut == recordstore.LacksKey
+	if h.ruledOut == 0 {
+		fails, lacksKey = h.TestMeta(by.Tests)
+	}
 	ruledOut = fails || lacksKey && by.NeedsKeys
 	if ruledOut {
 		by.RuledOut = append(by.RuledOut, sieve.Place{At: h.At, ID: h.ID, LacksKey: lacksKey})
@@ -98,7 +103,9 @@ func (s *Shard) findInstances(q instanceSearch, use func([]listedInstanceRecord)
 	found := recordstore.FirstNCollector[listedInstanceRecord]{Limit: q.limit + 1, Compare: func(a, b listedInstanceRecord) int { return a.Compare(b.ListCursor) }}
 	for _, h := range stored.hits {
 		switch {
-		case s.records.Overrides(h.Key):
+		case s.records.Overrides(Key{Namespace: q.namespace, ID: h.ID}):
+		case h.ruledOut != 0:
+			found.Add(h)
 		case h.Packed == "":
 			s.fail(fmt.Errorf("an index has the instance %q, which has no record", h.ID))
 		case s.selectsBucket(&q, &h.Summary.BucketKey):
@@ -107,7 +114,7 @@ func (s *Shard) findInstances(q instanceSearch, use func([]listedInstanceRecord)
 	}
 	offer := func(c *recordstore.CacheEntry) (inReach bool) {
 		in := &c.Summary
-		h := listedInstanceRecord{q.cursorOf(c.Key.ID, in.At, in.CreatedAt), c}
+		h := listedInstanceRecord{ListCursor: q.cursorOf(c.Key.ID, in.At, in.CreatedAt), CacheEntry: c}
 		if stored.more && h.Compare(stored.through) > 0 || !found.Wants(h) {
 			return false
 		}
@@ -208,6 +215,7 @@ func (s *Shard) searchStore(q *instanceSearch) (*storedInstanceSearch, error) {
 		if len(x.selected) == 0 || reads == maxUnlockedReads {
 			return x, x.run()
 		}
+		x.sifted = rs.Sifted
 		err := x.runUnlocked(s.machine.Mu.RLocker())
 		if s.records == rs && rs.Writes == writes {
 			return x, err
@@ -226,6 +234,9 @@ type storedInstanceSearch struct {
 	selected map[uint32]*recordstore.IndexBucket
 	// selectedCount is the number of records in the index buckets that match the query, and totalCount the number in all buckets.
 	selectedCount, totalCount int
+	// sifted has what earlier queries have learned about the stored records. It is nil while the query holds the shard's lock, since a walk
+	// through the store would delay Apply.
+	sifted *recordstore.SiftedStores
 
 	// hits has the stored instances that match the query. If more is set, further ones may follow, and hits is complete only up to the
 	// cursor in the field through. An element without a record stands for an index entry whose record is absent.
@@ -351,7 +362,10 @@ const firstPart, partGrowth = 16, 8
 // fetch reads the records of the instances that an index scan has collected in the parameter first, and adds those that match the query to
 // x.hits. It stops at the page's budget of bytes (StoreLimits.Bytes), but reads at least one record.
 func (x *storedInstanceSearch) fetch(first *recordstore.FirstNCollector[recordstore.ListCursor]) error {
-	cursors := first.Sorted()
+	cursors, ruledOut, err := x.setAsideRuledOut(first.Sorted())
+	if err != nil {
+		return err
+	}
 	x.through, x.more = first.Bound, first.Full
 	done, bytes := 0, 0
 	for size := firstPart; done < len(cursors); {
@@ -363,11 +377,76 @@ func (x *storedInstanceSearch) fetch(first *recordstore.FirstNCollector[recordst
 		done, bytes = done+n, bytes+used
 		if bytes >= x.limits.Bytes && done < len(cursors) {
 			x.through, x.more, x.atByteLimit = cursors[done-1], true, true
-			return nil
+			ruledOut = slices.DeleteFunc(ruledOut, func(h listedInstanceRecord) bool { return h.Compare(x.through) > 0 })
+			break
 		}
 		size = min(size*partGrowth, 1+(x.limits.Bytes-bytes)/(1+used/n))
 	}
+	x.hits = append(ruledOut, x.hits...)
 	return nil
+}
+
+// setAsideRuledOut divides the instances that an index scan has found into those whose records must be read, and those that the query's
+// filter on metadata is known to rule out. It drops the instances that the query is known not to select. Both results keep the order.
+func (x *storedInstanceSearch) setAsideRuledOut(cursors []recordstore.ListCursor) (
+	unread []recordstore.ListCursor, ruledOut []listedInstanceRecord, err error,
+) {
+	known, err := x.siftStore(cursors)
+	if known == nil || err != nil {
+		return cursors, nil, err
+	}
+	ruledOut = make([]listedInstanceRecord, 0, len(cursors))
+	for i, outcome := range known.Outcomes(cursors) {
+		switch c := cursors[i]; {
+		case outcome == 0, outcome == recordstore.LacksKey && !x.only.Sieve.NeedsKeys:
+			unread = append(unread, c)
+		case outcome != recordstore.Unselected && x.inRange(c, c.At, c.At):
+			ruledOut = append(ruledOut, listedInstanceRecord{ListCursor: c, ruledOut: outcome})
+		}
+	}
+	return unread, ruledOut, nil
+}
+
+// siftStore returns what is known about the stored records that the query's filter on metadata rules out, or nil. If that pays, it
+// first walks on through the store, for about as long as it would take to look up the instances at the cursors.
+func (x *storedInstanceSearch) siftStore(cursors []recordstore.ListCursor) (*recordstore.SiftedStore, error) {
+	hasTests := x.only.Sieve != nil && len(x.only.Sieve.Tests) > 0
+	cursorTellsRange := x.order == byLastStep || x.order == byCreation && x.only.Until.IsZero()
+	if x.sifted == nil || !hasTests || !cursorTellsRange {
+		return nil, nil
+	}
+	known := x.sifted.For(x.selected, x.only.Sieve.Tests, false)
+	if len(cursors) < x.limits.MinSifted || known != nil && known.Complete() {
+		return known, nil
+	}
+	pays, err := x.walkPays(cursors)
+	if !pays || err != nil {
+		return known, err
+	}
+	known = x.sifted.For(x.selected, x.only.Sieve.Tests, true)
+	return known, known.Walk(&x.StoreMetadata, x.store, x.namespace, len(cursors)*x.limits.SiftedBytes)
+}
+
+// walkPays reports whether a walk through the store is likely to save time, by a sample of the instances at some cursors. At most one in
+// eight may pass the query's filter on metadata, and their records must be small: a walk reads a large one no faster than a look-up does.
+func (x *storedInstanceSearch) walkPays(cursors []recordstore.ListCursor) (bool, error) {
+	var sample []recordstore.ListCursor
+	for part := range slices.Chunk(cursors, 1+len(cursors)/firstPart) {
+		sample = append(sample, part[0])
+	}
+	var passed, bytes atomic.Int64
+	err := x.Visit(x.store, x.keysOf(sample), func(_ int, value []byte) {
+		bytes.Add(int64(len(value)))
+		record := recordstore.StoredRecordOf(value)
+		entry := recordstore.CacheEntry{Packed: record.Packed}
+		fails, lacksKey := entry.TestMeta(x.only.Sieve.Tests)
+		ruledOut := fails || lacksKey && x.only.Sieve.NeedsKeys
+		if x.selected[record.Bucket] != nil && !ruledOut {
+			passed.Add(1)
+		}
+	})
+	rare, small := 8*int(passed.Load()) <= len(sample), int(bytes.Load()) <= len(sample)*x.limits.SiftedBytes
+	return rare && small, err
 }
 
 // fetchPart reads the records of the instances in part, up to and including the one that exhausts a budget of bytes. It adds those that
@@ -401,7 +480,8 @@ func (x *storedInstanceSearch) fetchPart(part []recordstore.ListCursor, budget i
 	}
 	for i, r := range values {
 		if r.Packed == "" {
-			x.hits = append(x.hits, listedInstanceRecord{recordstore.ListCursor{ID: keys[i].ID}, &recordstore.CacheEntry{Key: keys[i]}})
+			absent := &recordstore.CacheEntry{Key: keys[i]}
+			x.hits = append(x.hits, listedInstanceRecord{ListCursor: recordstore.ListCursor{ID: keys[i].ID}, CacheEntry: absent})
 		}
 		x.addIfSelected(keys[i], r)
 	}
@@ -429,6 +509,7 @@ func (x *storedInstanceSearch) addIfSelected(key Key, r recordstore.StoredRecord
 	in.Flags &^= recordstore.IsCatchAll
 	in.State, in.CreatedAt, in.At = recordstore.PeekInstance(r.Packed)
 	if at := x.cursorOf(key.ID, in.At, in.CreatedAt); x.inRange(at, in.At, in.CreatedAt) && (x.state == "" || in.State == x.state) {
-		x.hits = append(x.hits, listedInstanceRecord{at, &recordstore.CacheEntry{Key: key, Packed: r.Packed, Summary: in}})
+		entry := &recordstore.CacheEntry{Key: key, Packed: r.Packed, Summary: in}
+		x.hits = append(x.hits, listedInstanceRecord{ListCursor: at, CacheEntry: entry})
 	}
 }

@@ -771,6 +771,7 @@ type crowd struct {
 var (
 	crowdNamespaces = []string{"a", "a\x00", "ab"}
 	crowdStates     = []string{"new", "paid", "shipped", "x", "y", "z"}
+	crowdMetas      = []map[string]string{{"customer": "ann"}, {"customer": "bob"}, nil, {"customer": "cy"}}
 )
 
 func newCrowd(t *testing.T, rt *rapid.T) *crowd {
@@ -815,7 +816,8 @@ func (c *crowd) change() {
 	for _, key := range c.keys {
 		switch n := rapid.IntRange(0, 11).Draw(c.T, "command"); {
 		case n < 4:
-			cmds = append(cmds, initCommand(key, &statev1.InitInstance{Spec: []string{"order", "other"}[n/3], SpecVersion: 1}))
+			meta := rapid.SampledFrom(crowdMetas).Draw(c.T, "meta")
+			cmds = append(cmds, initCommand(key, &statev1.InitInstance{Spec: []string{"order", "other"}[n/3], SpecVersion: 1, Meta: meta}))
 		case n < 6:
 			cmds = append(cmds, stepCommand(key, "pay", rapid.SampledFrom(crowdStates).Draw(c.T, "state"), &statev1.Step{}))
 		case n == 6:

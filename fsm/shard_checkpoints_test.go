@@ -77,7 +77,10 @@ func (f *faultyStore) Replace(fill func(kv.Store) error) (kv.Store, error) {
 }
 
 // tinyBounds let a few records reach what takes thousands otherwise.
-var tinyBounds = recordstore.StoreLimits{Buckets: 5, Expiries: 1, MaxWalked: 3, MaxFetched: 2, FewInstances: 2, ManyInstances: 5, MaxSwept: 7, Bytes: 300, Segments: recordstore.SegmentSizeLimits{MaxUncut: 2, Length: 2, MinInHead: 1}}
+var tinyBounds = recordstore.StoreLimits{
+	Buckets: 5, Expiries: 1, MaxWalked: 3, MaxFetched: 2, FewInstances: 2, ManyInstances: 5, MaxSwept: 7, Bytes: 300,
+	MinSifted: 2, SiftedBytes: 100, Segments: recordstore.SegmentSizeLimits{MaxUncut: 2, Length: 2, MinInHead: 1},
+}
 
 func mustOpen(t testing.TB, store kv.Store, cacheBytes int64) *Shard {
 	t.Helper()

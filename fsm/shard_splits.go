@@ -251,7 +251,7 @@ func (s *Shard) narrow(slots Slots) {
 	rs.ResetExpiryQueues()
 	rs.Narrow(slots)
 	rs.SweepFrom = recordstore.AfterHead
-	rs.Writes++
+	rs.NoteWrite()
 	s.recount()
 	s.headIsStale = true
 }

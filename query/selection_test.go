@@ -30,7 +30,11 @@ func newMachine(t rapid.TB) *machine { return newMachineWith(t, &typesv1.Specifi
 
 // newMachineWith takes the rules and timeouts of its specification from s.
 func newMachineWith(t rapid.TB, s *typesv1.Specification) *machine {
-	m := &machine{TB: t, Shard: fsm.NewShard(), now: begun}
+	return newMachineOn(t, fsm.NewShard(), s)
+}
+
+func newMachineOn(t rapid.TB, shard *fsm.Shard, s *typesv1.Specification) *machine {
+	m := &machine{TB: t, Shard: shard, now: begun}
 	payload, _, err := fsm.NewPayload(&statev1.SpecificationContent{Model: &statev1.ModelContent{}, Specification: &typesv1.Specification{
 		Name: "order", InitialState: "new", Transitions: []*typesv1.Transition{{From: "new", Action: "pay", To: "paid"}, {From: "paid", Action: "ship", To: "done"}},
 		Rules: s.Rules, Timeouts: s.Timeouts, TransitionTimeout: s.TransitionTimeout,

@@ -59,6 +59,8 @@ type RecordCache struct {
 	Borrowing oversizedOpenRecords
 	// CutsLongRecords is set from feature.Pieces on, when long records are packed as a head and segments.
 	CutsLongRecords bool
+	// Sifted has what searches by metadata have learned about the stored records since the last write (Writes).
+	Sifted *SiftedStores
 }
 
 // NewRecordCache returns an empty cache in front of store, with a memory budget of limit bytes. It assumes that the store is empty until
@@ -75,8 +77,15 @@ func NewRecordCache(store kv.Store, limit int, fail func(error)) *RecordCache {
 	}
 	rc.Names = &NameInterner{}
 	rc.ChangedOrder = &sortedChangedRecords{}
+	rc.Sifted = &SiftedStores{}
 	rc.ResetExpiryQueues()
 	return rc
+}
+
+// NoteWrite records that the shard's stored records have changed. The caller holds the lock for writing.
+func (rc *RecordCache) NoteWrite() {
+	rc.Writes++
+	rc.Sifted = &SiftedStores{}
 }
 
 // TakeSettingsFrom prepares a new cache to replace the cache old, as when the shard loads a snapshot. It takes over the limits on memory
@@ -367,6 +376,9 @@ type StoreLimits struct {
 	// MaxWalked and MaxFetched bound the work for one page of a list of instances. They are the most records that it reads in vain, because
 	// its filter rejects them: in a scan by id, and in look-ups from the index by creation time, respectively.
 	MaxWalked, MaxFetched int
+	// MinSifted is the least number of look-ups from an index by time for which a search by metadata considers a walk through the store
+	// (SiftedStore). SiftedBytes is how many bytes of records it may walk through for each look-up.
+	MinSifted, SiftedBytes int
 	// FewInstances and ManyInstances choose how a list of instances by id or creation time is read. It can sort the index keys of the
 	// buckets that its filter selects, or walk through all instances in the wanted order. Sorting is cheaper for up to FewInstances
 	// selected instances, and would take too long for more than ManyInstances.
@@ -383,6 +395,7 @@ type StoreLimits struct {
 // DefaultLimits has the limits of every shard outside of tests.
 var DefaultLimits = StoreLimits{
 	Buckets: 4096, Expiries: 512, MaxWalked: 5_000, MaxFetched: 256, FewInstances: 20_000, ManyInstances: 1_000_000, MaxSwept: 50_000, Bytes: sieve.MaxBytes,
+	MinSifted: 256, SiftedBytes: 16 << 10,
 	Segments: SegmentSizeLimits{MaxUncut: 64, Length: 16, MinInHead: 4},
 }
 

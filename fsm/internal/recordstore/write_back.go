@@ -111,7 +111,7 @@ func (w *WriteBack) Prepare(more ...kv.Pair) {
 func (w *WriteBack) Finish() {
 	rc := w.Cache
 	rc.StoreMetadata = w.metadata
-	rc.Writes++
+	rc.NoteWrite()
 	for number, delta := range w.deltas {
 		if c := rc.Buckets[number]; c != nil {
 			c.lowerFloors(delta.earliest)
