@@ -337,6 +337,8 @@ func apiRules() map[string]requestRules {
 			&spexv1.ListSpecificationsRequest{},
 			func(m proto.Message) error { return CheckSpecifications(m.(*spexv1.ListSpecificationsRequest)) },
 			map[string][]fieldValue{"namespace": namespaces, "page_size": counts(1000), "page_token": pageTokens, "contains": nil,
+				"without_deviations": nil,
+
 				"order": {{"by name", spexv1.SpecificationOrder(0), fine}, {"applied", spexv1.SpecificationOrder(2), fine}, {"unknown", spexv1.SpecificationOrder(3), invalid}}},
 		},
 		"transition of a model": {

@@ -28,6 +28,9 @@ func CheckSpecifications(r *spexv1.ListSpecificationsRequest) error {
 	if r.Order != spexv1.SpecificationOrder_SPECIFICATION_ORDER_UNSPECIFIED && r.PageToken != "" {
 		c.add(Malformed("page_token", "is set together with order", "leave out page_token: only a list by name has several pages"))
 	}
+	if r.WithoutDeviations && r.Order == spexv1.SpecificationOrder_SPECIFICATION_ORDER_DEVIATIONS {
+		c.add(Malformed("without_deviations", "is set together with the order by deviations", "leave out one of them"))
+	}
 	return c.err
 }
 
@@ -43,9 +46,11 @@ func ListSpecificationsOf(catalog *fsm.Catalog, specs []fsm.SpecView, req *spexv
 	found := slices.DeleteFunc(specs, func(v fsm.SpecView) bool {
 		return !limits.Allow(req.GetNamespace(), v.Key.Name) || !strings.Contains(strings.ToLower(v.Key.Name), contains)
 	})
-	for _, v := range found {
+	for i, v := range found {
 		resp.Total++
-		if v.Model.Deviations > 0 {
+		if req.GetWithoutDeviations() {
+			found[i].Model.Deviations = 0
+		} else if v.Model.Deviations > 0 {
 			resp.Deviating++
 			resp.Deviations += uint32(v.Model.Deviations)
 		}

@@ -185,7 +185,8 @@ func (h *home) check(ctx context.Context, ep *endpoint, applying bool) error {
 // checkNotEmpty returns an error if the namespace has neither specifications nor instances.
 func (h *home) checkNotEmpty(ctx context.Context, ep *endpoint) error {
 	namespace := cmp.Or(h.c.opts.Namespace, "default")
-	specs, err := spexv1.NewSpecificationServiceClient(ep.conn).ListSpecifications(ctx, &spexv1.ListSpecificationsRequest{Namespace: namespace, PageSize: 1})
+	req := &spexv1.ListSpecificationsRequest{Namespace: namespace, PageSize: 1, WithoutDeviations: true}
+	specs, err := spexv1.NewSpecificationServiceClient(ep.conn).ListSpecifications(ctx, req)
 	if len(specs.GetSpecifications()) > 0 || status.Code(err) == codes.Unimplemented {
 		return nil
 	} else if err != nil {

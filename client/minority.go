@@ -95,7 +95,8 @@ func (c *Client) shouldLeave(ctx context.Context, ep *endpoint) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, majorityWithin)
 	defer cancel()
-	_, err := spexv1.NewSpecificationServiceClient(ep.conn).ListSpecifications(ctx, &spexv1.ListSpecificationsRequest{Namespace: c.opts.Namespace, PageSize: 1})
+	req := &spexv1.ListSpecificationsRequest{Namespace: c.opts.Namespace, PageSize: 1, WithoutDeviations: true}
+	_, err := spexv1.NewSpecificationServiceClient(ep.conn).ListSpecifications(ctx, req)
 	return err != nil && fromRPC(err).Temporary()
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/deviations"
+	"github.com/spexio/spex/internal/node/models"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -59,6 +60,9 @@ func (r *replica) serveProbe(ctx context.Context, req *peerv1.ProbeRequest) (*pe
 	if req.GetNamespaces() {
 		names := r.machine.RefusingNamespaces(r.node.catalog.machine.Namespaces())
 		return &peerv1.ProbeResponse{WithoutSpecs: names[:min(len(names), maxWithoutSpecs)]}, nil
+	}
+	if req.GetDeviatingSteps() {
+		return &peerv1.ProbeResponse{DeviatingSteps: models.DeviatingSteps(r.machine, req.GetNamespace(), req.GetSpec())}, nil
 	}
 	return deviations.ProbeShard(ctx, r.machine, req, r.node.clock.Now())
 }

@@ -17,6 +17,15 @@ import (
 // earlier deadline of the caller shortens the wait.
 const sealTimeout = time.Minute
 
+// deviatingSteps has all shards count the steps of their deviating transitions. It returns false unless each has responded.
+func (n *Node) deviatingSteps(ctx context.Context, namespace, spec string) (all []*peerv1.DeviatingSteps, complete bool) {
+	got := probeShards(ctx, n.router.NewRounds(), &peerv1.ProbeRequest{Namespace: namespace, Spec: spec, DeviatingSteps: true})
+	for _, shard := range got.Shards {
+		all = append(all, shard.GetDeviatingSteps()...)
+	}
+	return all, len(got.Failures) == 0
+}
+
 // service describes this node to the code that answers the requests about models.
 func (n *Node) service() *models.Service {
 	c := n.catalog
@@ -35,7 +44,7 @@ func (n *Node) service() *models.Service {
 		Gather: func(ctx context.Context, key fsm.SpecKey, series bool) (api.Counts, []*spexv1.ShardFailure, error) {
 			return n.gatherModels(ctx, &peerv1.ReadModelsRequest{Namespace: key.Namespace, Spec: key.Name, Series: series})
 		},
-		Deviations: n.ListDeviations, CheckContext: n.checkContext,
+		Deviations: n.ListDeviations, DeviatingSteps: n.deviatingSteps, CheckContext: n.checkContext,
 		Equivalent: func(ctx context.Context, v fsm.SpecView) *bool { return n.judge.Equivalent(ctx, c.machine, v) },
 		Compare: func(ctx context.Context, v fsm.SpecView, list []*typesv1.Transition) (before, after *api.Comparison, err error) {
 			ctx, cancel := n.checkContext(ctx)

@@ -96,12 +96,14 @@ func (s *Shard) copyDeviations(sel DeviationSelection) (kept []deviationWithVers
 			continue
 		}
 		version := new(*sv)
-		kept = slices.Grow(kept, sv.Deviations.Len())
 		sv.Deviations.Scan(func(d *machine.DeviationStats) bool {
 			if d.Empty() {
 				return true
 			}
 			if sel.Wants == nil || sel.Wants(sv.Key, d.T) {
+				if len(kept) == cap(kept) {
+					kept = slices.Grow(kept, sv.Deviations.Len())
+				}
 				kept = append(kept, deviationWithVersion{DeviationStats: d, version: version})
 			} else {
 				sel.leaveOut(sv.Key, d)

@@ -31,6 +31,9 @@ func (e *engine) newService() *models.Service {
 		// Only a failure of the engine keeps a model from learning again, and the caller must know of that.
 		StillSealing: func(_ fsm.SpecKey, _, failure error) error { return failure },
 		Gather:       e.gather, Deviations: e.ListDeviations,
+		DeviatingSteps: func(_ context.Context, namespace, spec string) ([]*peerv1.DeviatingSteps, bool) {
+			return models.DeviatingSteps(e.shard, namespace, spec), true
+		},
 		// Each comparison has the whole budget of the judge; see computeWithin.
 		CheckContext: context.WithCancel,
 		Equivalent:   e.equivalent, Compare: e.compareAccepted,

@@ -138,7 +138,7 @@ func typeable(found []cobra.Completion) []cobra.Completion {
 }
 
 func completeSpecs(ctx context.Context, c *client.Client, _ []string, word string) (found []cobra.Completion, err error) {
-	resp, err := c.ListSpecifications(ctx)
+	resp, err := c.FindSpecifications(ctx, &spexv1.ListSpecificationsRequest{WithoutDeviations: true})
 	for _, s := range resp.GetSpecifications() {
 		if strings.HasPrefix(s.GetName(), word) {
 			found = append(found, cobra.CompletionWithDesc(s.GetName(), fmt.Sprintf("version %d, model %s", s.GetVersion(), view.ModeName(s.GetModel().GetMode()))))

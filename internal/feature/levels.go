@@ -276,6 +276,8 @@ const (
 	// ListedOnce: an unchecked finding says whether an adoption, other unseen steps or a possible deviation already stand for it in the
 	// list of deviations. A field that the step lacks is blamed before the unknown past.
 	ListedOnce = 13
+	// QuickCounts: a shard can count the steps of its deviating transitions without listing them. That changes no result.
+	QuickCounts = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

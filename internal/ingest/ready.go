@@ -32,7 +32,7 @@ const noteDroppedFields = "steps are sent without their unusable fields, and rul
 
 // Relaying is what a Pipeline needs of a *client.Client for a source that has steps.
 type Relaying interface {
-	ListSpecifications(context.Context) (*spexv1.ListSpecificationsResponse, error)
+	FindSpecifications(context.Context, *spexv1.ListSpecificationsRequest) (*spexv1.ListSpecificationsResponse, error)
 	MarkMissing(context.Context, []*spexv1.MissingStep) error
 	MarkLostCommits(context.Context, *spexv1.MarkLostCommitsRequest) (*spexv1.MarkLostCommitsResponse, error)
 }
@@ -43,7 +43,7 @@ func SpecsOf(ctx context.Context, cluster Relaying, m *mapping.Mapping) ([]strin
 	if len(names) > 0 {
 		return names, nil
 	}
-	resp, err := cluster.ListSpecifications(ctx)
+	resp, err := cluster.FindSpecifications(ctx, &spexv1.ListSpecificationsRequest{WithoutDeviations: true})
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // lookup limits the time to look up the names in the grants of a token.
@@ -28,7 +29,7 @@ func noteUnknownNames(ctx context.Context, a *cli.App, grants []*typesv1.Grant) 
 		specs, ok := known[namespace]
 		if !ok {
 			err := a.InNamespace(namespace).WithQuietClient(ctx, lookup, func(c *client.Client) error {
-				resp, err := c.ListSpecifications(ctx)
+				resp, err := c.FindSpecifications(ctx, &spexv1.ListSpecificationsRequest{WithoutDeviations: true})
 				for _, s := range resp.GetSpecifications() {
 					specs = append(specs, s.GetName())
 				}

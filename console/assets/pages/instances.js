@@ -23,7 +23,9 @@ export async function load({ query }, signal) {
     page_size: Number(query.to) || page, page_token: query.after, ...order,
   };
   const [found, specs, counts] = await Promise.all([
-    api.instances(fields, signal), api.specifications({ page_size: 12, order: 'SPECIFICATION_ORDER_APPLIED' }, signal), loadCounts(query.spec, signal),
+    api.instances(fields, signal),
+    api.specifications({ page_size: 12, order: 'SPECIFICATION_ORDER_APPLIED', without_deviations: true }, signal),
+    loadCounts(query.spec, signal),
   ]);
   // No index knows the middle of an identifier. One knows its beginning, also where the search has not come yet.
   if (query.q && !query.after && found.next_page_token && found.instances.length < fields.page_size) {

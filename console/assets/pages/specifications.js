@@ -13,6 +13,7 @@ const page = 50;
 export async function load({ query }, signal) {
   const [specs, found] = await Promise.all([api.specifications({
     contains: query.q, page_size: Math.min(1000, Number(query.to) || page), order: query.sort === 'name' ? '' : 'SPECIFICATION_ORDER_DEVIATIONS',
+    without_deviations: query.sort === 'name',
   }, signal), api.deviations({ ...worstFirst, states: unsettled, limit: 1000 }, signal)]);
   return { ...specs, found };
 }

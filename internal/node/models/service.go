@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -45,6 +46,8 @@ type Service struct {
 	Gather func(ctx context.Context, key fsm.SpecKey, series bool) (api.Counts, []*spexv1.ShardFailure, error)
 	// Deviations lists the deviations that the shards have.
 	Deviations func(context.Context, *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error)
+	// DeviatingSteps returns what the function DeviatingSteps says on all shards, and false unless each has responded.
+	DeviatingSteps func(ctx context.Context, namespace, spec string) ([]*peerv1.DeviatingSteps, bool)
 
 	// CheckContext bounds how long an answer waits for results that it can do without.
 	CheckContext func(context.Context) (context.Context, context.CancelFunc)

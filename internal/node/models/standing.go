@@ -2,14 +2,19 @@ package models
 
 import (
 	"context"
+	"encoding/binary"
 	"slices"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/model"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -27,21 +32,19 @@ func (n *Service) recount(ctx context.Context, versions []fsm.SpecView) []fsm.Sp
 	if n.Catalog.Cluster().FeatureLevel < feature.Order || !slices.ContainsFunc(versions, mayOvercount) {
 		return versions
 	}
-	req := &spexv1.ListDeviationsRequest{Namespace: versions[0].Key.Namespace, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Limit: api.MaxDeviations}
+	namespace, spec := versions[0].Key.Namespace, ""
 	if len(versions) == 1 {
-		req.Spec = versions[0].Key.Name
+		spec = versions[0].Key.Name
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(recountPatience, callctx.Share(ctx, 1, 4, recountPatience)))
 	defer cancel()
-	resp, err := n.Deviations(ctx, req)
-	if err != nil || len(resp.GetFailures()) > 0 || resp.GetTruncated() {
-		return versions
+	count := n.countBySteps
+	if slices.ContainsFunc(versions, n.needsList) {
+		count = n.countByList
 	}
-	standing := map[fsm.SpecKey]int{}
-	for _, d := range resp.GetDeviations() {
-		if d.GetRejection() == nil {
-			standing[fsm.SpecKey{Namespace: req.GetNamespace(), Name: d.GetSpec(), Version: d.GetSpecVersion()}]++
-		}
+	standing, ok := count(ctx, namespace, spec)
+	if !ok {
+		return versions
 	}
 	for i, v := range versions {
 		if mayOvercount(v) {
@@ -51,7 +54,116 @@ func (n *Service) recount(ctx context.Context, versions []fsm.SpecView) []fsm.Sp
 	return versions
 }
 
-// ListSpecifications lists the specifications of a namespace that the caller may see.
+// needsList reports whether only the list of deviations gives the right number for a version. The list hides the steps from before a
+// deletion, and knows the rejections that have left the history of the model.
+func (n *Service) needsList(v fsm.SpecView) bool {
+	if !mayOvercount(v) {
+		return false
+	}
+	events, _, _ := n.Catalog.ModelHistory(v.Key)
+	return n.Catalog.Cluster().FeatureLevel < feature.QuickCounts || n.Catalog.Deleted(v.Key) || len(events) >= fsm.MaxModelEvents
+}
+
+// countByList counts the deviating transitions of each version that have a step and are not rejected, from the list of deviations. An
+// empty spec matches all. It returns false if the list is incomplete.
+func (n *Service) countByList(ctx context.Context, namespace, spec string) (map[fsm.SpecKey]int, bool) {
+	resp, err := n.Deviations(ctx, &spexv1.ListDeviationsRequest{
+		Namespace: namespace, Spec: spec, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Limit: api.MaxDeviations,
+	})
+	if err != nil || len(resp.GetFailures()) > 0 || resp.GetTruncated() {
+		return nil, false
+	}
+	standing := map[fsm.SpecKey]int{}
+	for _, d := range resp.GetDeviations() {
+		if d.GetRejection() == nil {
+			standing[fsm.SpecKey{Namespace: namespace, Name: d.GetSpec(), Version: d.GetSpecVersion()}]++
+		}
+	}
+	return standing, true
+}
+
+// countBySteps counts the deviating transitions of each version that have a step and are not rejected, from two numbers for each
+// transition and shard. An empty spec matches all. It returns false if a shard does not respond.
+func (n *Service) countBySteps(ctx context.Context, namespace, spec string) (map[fsm.SpecKey]int, bool) {
+	parts, complete := n.DeviatingSteps(ctx, namespace, spec)
+	if !complete {
+		return nil, false
+	}
+	sums := map[fsm.SpecKey]map[uint64]int64{}
+	for _, part := range parts {
+		key := fsm.SpecKey{Namespace: namespace, Name: part.GetSpec(), Version: part.GetSpecVersion()}
+		if sums[key] == nil {
+			sums[key] = make(map[uint64]int64, len(part.GetTransitions()))
+		}
+		for i, transition := range part.GetTransitions() {
+			sums[key][transition] += part.GetSteps()[i]
+		}
+	}
+	standing := map[fsm.SpecKey]int{}
+	for key, steps := range sums {
+		for _, t := range n.rejected(key) {
+			delete(steps, hashOf(t))
+		}
+		for _, sum := range steps {
+			if sum > 0 {
+				standing[key]++
+			}
+		}
+	}
+	return standing, true
+}
+
+// rejected returns the transitions that are rejected in a version, as far as the history of its model names them.
+func (n *Service) rejected(key fsm.SpecKey) (list []model.Transition) {
+	events, _, _ := n.Catalog.ModelHistory(key)
+	for _, e := range events {
+		for _, t := range api.ModelTransitions(e.GetTransitions()) {
+			if review, ok := n.Catalog.Review(key, t); ok && !review.Accepted {
+				list = append(list, t)
+			}
+		}
+	}
+	return list
+}
+
+// DeviatingSteps counts the steps of each deviating transition that a shard has in a namespace. An empty spec matches all.
+func DeviatingSteps(shard *fsm.Shard, namespace, spec string) (list []*peerv1.DeviatingSteps) {
+	most := shard.CountDeviations(namespace, spec)
+	transitions, steps := make([]uint64, 0, most), make([]int64, 0, most)
+	var version fsm.SpecKey
+	begin := 0
+	shard.SelectDeviations(fsm.DeviationSelection{
+		Namespace: namespace, Spec: spec,
+		Wants: func(fsm.SpecKey, model.Transition) bool { return false },
+		LeftOut: func(d fsm.DeviationCount) {
+			if d.Spec != version {
+				version, begin = d.Spec, len(steps)
+				list = append(list, &peerv1.DeviatingSteps{Spec: version.Name, SpecVersion: version.Version})
+			}
+			transitions = append(transitions, hashOf(d.Transition))
+			steps = append(steps, int64(d.Steps)-int64(d.Withdrawn))
+			part := list[len(list)-1]
+			part.Transitions, part.Steps = transitions[begin:], steps[begin:]
+		},
+	})
+	return list
+}
+
+// hashOf returns the number that stands for a transition between nodes, so it must stay the same in all releases.
+func hashOf(t model.Transition) uint64 {
+	var parts [24]byte
+	for i, name := range [...]string{t.From, t.Action, t.To} {
+		binary.BigEndian.PutUint64(parts[8*i:], xxhash.Sum64String(name))
+	}
+	return xxhash.Sum64(parts[:])
+}
+
+// ListSpecifications lists the specifications of a namespace that the caller may see. It asks no shard if the request leaves out the
+// numbers of deviations.
 func (n *Service) ListSpecifications(ctx context.Context, req *spexv1.ListSpecificationsRequest) *spexv1.ListSpecificationsResponse {
-	return api.ListSpecificationsOf(n.Catalog, n.recount(ctx, n.Catalog.Specs(req.GetNamespace())), req, callctx.LimitsFrom(ctx))
+	versions := n.Catalog.Specs(req.GetNamespace())
+	if !req.GetWithoutDeviations() {
+		versions = n.recount(ctx, versions)
+	}
+	return api.ListSpecificationsOf(n.Catalog, versions, req, callctx.LimitsFrom(ctx))
 }

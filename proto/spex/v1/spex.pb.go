@@ -5071,10 +5071,13 @@ type ListSpecificationsRequest struct {
 	PageSize  uint32 `protobuf:"varint,210,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken string `protobuf:"bytes,211,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Only names that contain this, in upper or lower case.
-	Contains      string             `protobuf:"bytes,212,opt,name=contains,proto3" json:"contains,omitempty"`
-	Order         SpecificationOrder `protobuf:"varint,213,opt,name=order,proto3,enum=spex.v1.SpecificationOrder" json:"order,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Contains string             `protobuf:"bytes,212,opt,name=contains,proto3" json:"contains,omitempty"`
+	Order    SpecificationOrder `protobuf:"varint,213,opt,name=order,proto3,enum=spex.v1.SpecificationOrder" json:"order,omitempty"`
+	// Leave out `deviating`, `deviations` and each `model.deviations`, for which the node would ask all shards. It cannot be combined with
+	// the order by deviations. A server of an earlier release ignores it.
+	WithoutDeviations bool `protobuf:"varint,1500,opt,name=without_deviations,json=withoutDeviations,proto3" json:"without_deviations,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ListSpecificationsRequest) Reset() {
@@ -5140,6 +5143,13 @@ func (x *ListSpecificationsRequest) GetOrder() SpecificationOrder {
 		return x.Order
 	}
 	return SpecificationOrder_SPECIFICATION_ORDER_UNSPECIFIED
+}
+
+func (x *ListSpecificationsRequest) GetWithoutDeviations() bool {
+	if x != nil {
+		return x.WithoutDeviations
+	}
+	return false
 }
 
 type SpecificationInfo struct {
@@ -12792,14 +12802,15 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\"H\n" +
 	"\x18GetSpecificationResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"\xc8\x01\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"\xf8\x01\n" +
 	"\x19ListSpecificationsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1c\n" +
 	"\tpage_size\x18\xd2\x01 \x01(\rR\bpageSize\x12\x1e\n" +
 	"\n" +
 	"page_token\x18\xd3\x01 \x01(\tR\tpageToken\x12\x1b\n" +
 	"\bcontains\x18\xd4\x01 \x01(\tR\bcontains\x122\n" +
-	"\x05order\x18\xd5\x01 \x01(\x0e2\x1b.spex.v1.SpecificationOrderR\x05order\"\xbd\x02\n" +
+	"\x05order\x18\xd5\x01 \x01(\x0e2\x1b.spex.v1.SpecificationOrderR\x05order\x12.\n" +
+	"\x12without_deviations\x18\xdc\v \x01(\bR\x11withoutDeviations\"\xbd\x02\n" +
 	"\x11SpecificationInfo\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x16\n" +

@@ -73,7 +73,7 @@ func deleteSpec(ctx context.Context, a *cli.App, c *client.Client, name string, 
 // describeDeletion returns what a deletion removes and what stays, as far as the servers answer. It is
 // empty if there is no such specification.
 func describeDeletion(ctx context.Context, c *client.Client, name string) cli.Painted {
-	list, err := c.ListSpecifications(ctx)
+	list, err := c.FindSpecifications(ctx, &spexv1.ListSpecificationsRequest{WithoutDeviations: true})
 	if err != nil {
 		return "" // the deletion itself reports the error, if there still is one
 	}

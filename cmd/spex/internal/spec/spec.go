@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
 
@@ -284,7 +285,8 @@ func newSpecListCommand(a *cli.App) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
-				resp, err := c.ListSpecifications(cmd.Context())
+				req := &spexv1.ListSpecificationsRequest{WithoutDeviations: a.Options.Output != cli.OutputJSON}
+				resp, err := c.FindSpecifications(cmd.Context(), req)
 				if err != nil {
 					return err
 				}

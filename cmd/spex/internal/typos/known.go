@@ -38,7 +38,7 @@ func (k *known) load(ctx context.Context) bool {
 		return !k.failed
 	}
 	k.failed = true
-	list, err := k.c.ListSpecifications(ctx)
+	list, err := k.c.FindSpecifications(ctx, &spexv1.ListSpecificationsRequest{WithoutDeviations: true})
 	if err != nil {
 		return false
 	}

@@ -86,7 +86,7 @@ func (x ChangeMembershipRequest_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMembershipRequest_Kind.Descriptor instead.
 func (ChangeMembershipRequest_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30, 0}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31, 0}
 }
 
 // Target names the cluster, group, sender and receiver of a request. The cluster id is
@@ -625,9 +625,11 @@ type ProbeRequest struct {
 	// The action of the offending steps.
 	Action string `protobuf:"bytes,11,opt,name=action,proto3" json:"action,omitempty"`
 	// Return only without_specs. An earlier release returns nothing.
-	Namespaces    bool `protobuf:"varint,12,opt,name=namespaces,proto3" json:"namespaces,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Namespaces bool `protobuf:"varint,12,opt,name=namespaces,proto3" json:"namespaces,omitempty"`
+	// Return only deviating_steps, of the specification or else of the namespace. It needs the feature level QuickCounts.
+	DeviatingSteps bool `protobuf:"varint,30,opt,name=deviating_steps,json=deviatingSteps,proto3" json:"deviating_steps,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ProbeRequest) Reset() {
@@ -744,6 +746,13 @@ func (x *ProbeRequest) GetNamespaces() bool {
 	return false
 }
 
+func (x *ProbeRequest) GetDeviatingSteps() bool {
+	if x != nil {
+		return x.DeviatingSteps
+	}
+	return false
+}
+
 type ProbeResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Impacts   []*v11.ImpactRecord    `protobuf:"bytes,1,rep,name=impacts,proto3" json:"impacts,omitempty"`
@@ -758,9 +767,10 @@ type ProbeResponse struct {
 	// A larger sample would have more instances.
 	More bool `protobuf:"varint,8,opt,name=more,proto3" json:"more,omitempty"`
 	// As in spex.v1.ListNamespacesResponse.
-	WithoutSpecs  []string `protobuf:"bytes,9,rep,name=without_specs,json=withoutSpecs,proto3" json:"without_specs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WithoutSpecs   []string          `protobuf:"bytes,9,rep,name=without_specs,json=withoutSpecs,proto3" json:"without_specs,omitempty"`
+	DeviatingSteps []*DeviatingSteps `protobuf:"bytes,30,rep,name=deviating_steps,json=deviatingSteps,proto3" json:"deviating_steps,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ProbeResponse) Reset() {
@@ -856,6 +866,85 @@ func (x *ProbeResponse) GetWithoutSpecs() []string {
 	return nil
 }
 
+func (x *ProbeResponse) GetDeviatingSteps() []*DeviatingSteps {
+	if x != nil {
+		return x.DeviatingSteps
+	}
+	return nil
+}
+
+// DeviatingSteps counts the steps of each deviating transition of one version of a specification on one shard.
+type DeviatingSteps struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Spec        string                 `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	SpecVersion uint64                 `protobuf:"varint,2,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
+	// A hash of each transition.
+	Transitions []uint64 `protobuf:"fixed64,3,rep,packed,name=transitions,proto3" json:"transitions,omitempty"`
+	// For each transition, its steps and their consequences, less the withdrawn ones. It is negative if the shard has withdrawn steps that
+	// another shard has counted.
+	Steps         []int64 `protobuf:"zigzag64,4,rep,packed,name=steps,proto3" json:"steps,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeviatingSteps) Reset() {
+	*x = DeviatingSteps{}
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeviatingSteps) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeviatingSteps) ProtoMessage() {}
+
+func (x *DeviatingSteps) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeviatingSteps.ProtoReflect.Descriptor instead.
+func (*DeviatingSteps) Descriptor() ([]byte, []int) {
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *DeviatingSteps) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *DeviatingSteps) GetSpecVersion() uint64 {
+	if x != nil {
+		return x.SpecVersion
+	}
+	return 0
+}
+
+func (x *DeviatingSteps) GetTransitions() []uint64 {
+	if x != nil {
+		return x.Transitions
+	}
+	return nil
+}
+
+func (x *DeviatingSteps) GetSteps() []int64 {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
 // Profile is what a comparison knows of an instance, and of its offending step or a comparable one.
 type Profile struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -885,7 +974,7 @@ type Profile struct {
 
 func (x *Profile) Reset() {
 	*x = Profile{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -897,7 +986,7 @@ func (x *Profile) String() string {
 func (*Profile) ProtoMessage() {}
 
 func (x *Profile) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -910,7 +999,7 @@ func (x *Profile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Profile.ProtoReflect.Descriptor instead.
 func (*Profile) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{4}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Profile) GetAffected() bool {
@@ -1017,7 +1106,7 @@ type TrialRequest struct {
 
 func (x *TrialRequest) Reset() {
 	*x = TrialRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1029,7 +1118,7 @@ func (x *TrialRequest) String() string {
 func (*TrialRequest) ProtoMessage() {}
 
 func (x *TrialRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1042,7 +1131,7 @@ func (x *TrialRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialRequest.ProtoReflect.Descriptor instead.
 func (*TrialRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TrialRequest) GetNamespace() string {
@@ -1085,7 +1174,7 @@ type SpecLimit struct {
 
 func (x *SpecLimit) Reset() {
 	*x = SpecLimit{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1186,7 @@ func (x *SpecLimit) String() string {
 func (*SpecLimit) ProtoMessage() {}
 
 func (x *SpecLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1199,7 @@ func (x *SpecLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecLimit.ProtoReflect.Descriptor instead.
 func (*SpecLimit) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SpecLimit) GetNamespace() string {
@@ -1142,7 +1231,7 @@ type ReadModelsRequest struct {
 
 func (x *ReadModelsRequest) Reset() {
 	*x = ReadModelsRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1154,7 +1243,7 @@ func (x *ReadModelsRequest) String() string {
 func (*ReadModelsRequest) ProtoMessage() {}
 
 func (x *ReadModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1167,7 +1256,7 @@ func (x *ReadModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadModelsRequest.ProtoReflect.Descriptor instead.
 func (*ReadModelsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReadModelsRequest) GetNamespace() string {
@@ -1200,7 +1289,7 @@ type ReadModelsResponse struct {
 
 func (x *ReadModelsResponse) Reset() {
 	*x = ReadModelsResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1212,7 +1301,7 @@ func (x *ReadModelsResponse) String() string {
 func (*ReadModelsResponse) ProtoMessage() {}
 
 func (x *ReadModelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1225,7 +1314,7 @@ func (x *ReadModelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadModelsResponse.ProtoReflect.Descriptor instead.
 func (*ReadModelsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReadModelsResponse) GetTallies() []*v11.Tally {
@@ -1246,7 +1335,7 @@ type StepBatch struct {
 
 func (x *StepBatch) Reset() {
 	*x = StepBatch{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1258,7 +1347,7 @@ func (x *StepBatch) String() string {
 func (*StepBatch) ProtoMessage() {}
 
 func (x *StepBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1271,7 +1360,7 @@ func (x *StepBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepBatch.ProtoReflect.Descriptor instead.
 func (*StepBatch) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *StepBatch) GetSteps() []*v1.TransitionRequest {
@@ -1297,7 +1386,7 @@ type StepBatchResult struct {
 
 func (x *StepBatchResult) Reset() {
 	*x = StepBatchResult{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1309,7 +1398,7 @@ func (x *StepBatchResult) String() string {
 func (*StepBatchResult) ProtoMessage() {}
 
 func (x *StepBatchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1322,7 +1411,7 @@ func (x *StepBatchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepBatchResult.ProtoReflect.Descriptor instead.
 func (*StepBatchResult) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *StepBatchResult) GetResults() []*v1.TransitionResult {
@@ -1343,7 +1432,7 @@ type SlotSpan struct {
 
 func (x *SlotSpan) Reset() {
 	*x = SlotSpan{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1355,7 +1444,7 @@ func (x *SlotSpan) String() string {
 func (*SlotSpan) ProtoMessage() {}
 
 func (x *SlotSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1368,7 +1457,7 @@ func (x *SlotSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotSpan.ProtoReflect.Descriptor instead.
 func (*SlotSpan) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SlotSpan) GetFirst() uint32 {
@@ -1417,7 +1506,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1429,7 +1518,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1442,7 +1531,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ForwardResponse) GetSplits() []*v11.Split {
@@ -1720,7 +1809,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1732,7 +1821,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1745,7 +1834,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ProposeRequest) GetTarget() *Target {
@@ -1783,7 +1872,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1795,7 +1884,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1808,7 +1897,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -1869,7 +1958,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1881,7 +1970,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1894,7 +1983,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReadIndexRequest) GetTarget() *Target {
@@ -1913,7 +2002,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1925,7 +2014,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1938,7 +2027,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -1963,7 +2052,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1975,7 +2064,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1988,7 +2077,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{17}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ConfirmRequest) GetTarget() *Target {
@@ -2033,7 +2122,7 @@ type ConfirmResponse struct {
 
 func (x *ConfirmResponse) Reset() {
 	*x = ConfirmResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2134,7 @@ func (x *ConfirmResponse) String() string {
 func (*ConfirmResponse) ProtoMessage() {}
 
 func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2147,7 @@ func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{18}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ConfirmResponse) GetConfirmed() bool {
@@ -2114,7 +2203,7 @@ type PledgeRequest struct {
 
 func (x *PledgeRequest) Reset() {
 	*x = PledgeRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2126,7 +2215,7 @@ func (x *PledgeRequest) String() string {
 func (*PledgeRequest) ProtoMessage() {}
 
 func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2139,7 +2228,7 @@ func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeRequest.ProtoReflect.Descriptor instead.
 func (*PledgeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PledgeRequest) GetTarget() *Target {
@@ -2196,7 +2285,7 @@ type PledgeResponse struct {
 
 func (x *PledgeResponse) Reset() {
 	*x = PledgeResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2208,7 +2297,7 @@ func (x *PledgeResponse) String() string {
 func (*PledgeResponse) ProtoMessage() {}
 
 func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2221,7 +2310,7 @@ func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeResponse.ProtoReflect.Descriptor instead.
 func (*PledgeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PledgeResponse) GetPledged() bool {
@@ -2256,7 +2345,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2268,7 +2357,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2281,7 +2370,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{21}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JoinRequest) GetTarget() *Target {
@@ -2314,7 +2403,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2326,7 +2415,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2339,7 +2428,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -2369,7 +2458,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2381,7 +2470,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2394,7 +2483,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *StatusRequest) GetTarget() *Target {
@@ -2491,7 +2580,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2503,7 +2592,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2516,7 +2605,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StatusResponse) GetGroups() []*GroupStatus {
@@ -2681,7 +2770,7 @@ type Links struct {
 
 func (x *Links) Reset() {
 	*x = Links{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2782,7 @@ func (x *Links) String() string {
 func (*Links) ProtoMessage() {}
 
 func (x *Links) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2795,7 @@ func (x *Links) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Links.ProtoReflect.Descriptor instead.
 func (*Links) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Links) GetDirect() []string {
@@ -2769,7 +2858,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2781,7 +2870,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2794,7 +2883,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GroupStatus) GetGroup() uint32 {
@@ -2958,7 +3047,7 @@ type Laggard struct {
 
 func (x *Laggard) Reset() {
 	*x = Laggard{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2970,7 +3059,7 @@ func (x *Laggard) String() string {
 func (*Laggard) ProtoMessage() {}
 
 func (x *Laggard) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2983,7 +3072,7 @@ func (x *Laggard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Laggard.ProtoReflect.Descriptor instead.
 func (*Laggard) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Laggard) GetNode() string {
@@ -3029,7 +3118,7 @@ type ReadReportsRequest struct {
 
 func (x *ReadReportsRequest) Reset() {
 	*x = ReadReportsRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3041,7 +3130,7 @@ func (x *ReadReportsRequest) String() string {
 func (*ReadReportsRequest) ProtoMessage() {}
 
 func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3054,7 +3143,7 @@ func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsRequest.ProtoReflect.Descriptor instead.
 func (*ReadReportsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReadReportsRequest) GetAfterId() uint64 {
@@ -3125,7 +3214,7 @@ type ReadReportsResponse struct {
 
 func (x *ReadReportsResponse) Reset() {
 	*x = ReadReportsResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3137,7 +3226,7 @@ func (x *ReadReportsResponse) String() string {
 func (*ReadReportsResponse) ProtoMessage() {}
 
 func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3150,7 +3239,7 @@ func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsResponse.ProtoReflect.Descriptor instead.
 func (*ReadReportsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReadReportsResponse) GetReports() []*v1.Report {
@@ -3190,7 +3279,7 @@ type ChangeMembershipRequest struct {
 
 func (x *ChangeMembershipRequest) Reset() {
 	*x = ChangeMembershipRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3202,7 +3291,7 @@ func (x *ChangeMembershipRequest) String() string {
 func (*ChangeMembershipRequest) ProtoMessage() {}
 
 func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3215,7 +3304,7 @@ func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ChangeMembershipRequest) GetTarget() *Target {
@@ -3261,7 +3350,7 @@ type ChangeMembershipResponse struct {
 
 func (x *ChangeMembershipResponse) Reset() {
 	*x = ChangeMembershipResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3273,7 +3362,7 @@ func (x *ChangeMembershipResponse) String() string {
 func (*ChangeMembershipResponse) ProtoMessage() {}
 
 func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3286,7 +3375,7 @@ func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 type PlacementRequest struct {
@@ -3298,7 +3387,7 @@ type PlacementRequest struct {
 
 func (x *PlacementRequest) Reset() {
 	*x = PlacementRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3310,7 +3399,7 @@ func (x *PlacementRequest) String() string {
 func (*PlacementRequest) ProtoMessage() {}
 
 func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3323,7 +3412,7 @@ func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementRequest.ProtoReflect.Descriptor instead.
 func (*PlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{32}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PlacementRequest) GetTarget() *Target {
@@ -3352,7 +3441,7 @@ type PlacementResponse struct {
 
 func (x *PlacementResponse) Reset() {
 	*x = PlacementResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3364,7 +3453,7 @@ func (x *PlacementResponse) String() string {
 func (*PlacementResponse) ProtoMessage() {}
 
 func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3377,7 +3466,7 @@ func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResponse.ProtoReflect.Descriptor instead.
 func (*PlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{33}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PlacementResponse) GetSteps() []*PlacementChange {
@@ -3443,7 +3532,7 @@ type PlacementChange struct {
 
 func (x *PlacementChange) Reset() {
 	*x = PlacementChange{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3455,7 +3544,7 @@ func (x *PlacementChange) String() string {
 func (*PlacementChange) ProtoMessage() {}
 
 func (x *PlacementChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3468,7 +3557,7 @@ func (x *PlacementChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementChange.ProtoReflect.Descriptor instead.
 func (*PlacementChange) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{34}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PlacementChange) GetKind() int32 {
@@ -3517,7 +3606,7 @@ type PlacementWait struct {
 
 func (x *PlacementWait) Reset() {
 	*x = PlacementWait{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3529,7 +3618,7 @@ func (x *PlacementWait) String() string {
 func (*PlacementWait) ProtoMessage() {}
 
 func (x *PlacementWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3542,7 +3631,7 @@ func (x *PlacementWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementWait.ProtoReflect.Descriptor instead.
 func (*PlacementWait) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{35}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PlacementWait) GetGroup() uint32 {
@@ -3577,7 +3666,7 @@ type ReadStateRequest struct {
 
 func (x *ReadStateRequest) Reset() {
 	*x = ReadStateRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3589,7 +3678,7 @@ func (x *ReadStateRequest) String() string {
 func (*ReadStateRequest) ProtoMessage() {}
 
 func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3602,7 +3691,7 @@ func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateRequest.ProtoReflect.Descriptor instead.
 func (*ReadStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{36}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReadStateRequest) GetTarget() *Target {
@@ -3628,7 +3717,7 @@ type ReadStateResponse struct {
 
 func (x *ReadStateResponse) Reset() {
 	*x = ReadStateResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3640,7 +3729,7 @@ func (x *ReadStateResponse) String() string {
 func (*ReadStateResponse) ProtoMessage() {}
 
 func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3653,7 +3742,7 @@ func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateResponse.ProtoReflect.Descriptor instead.
 func (*ReadStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{37}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReadStateResponse) GetData() []byte {
@@ -3711,7 +3800,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\fmissing_step\x18\xea\a \x01(\v2\x19.spex.state.v1.RefuseStepH\x00R\vmissingStep\x12E\n" +
 	"\flost_commits\x18\xf8\n" +
 	" \x01(\v2\x1f.spex.v1.MarkLostCommitsRequestH\x00R\vlostCommitsB\t\n" +
-	"\arequest\"\xf4\x02\n" +
+	"\arequest\"\x9d\x03\n" +
 	"\fProbeRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x18\n" +
@@ -3729,7 +3818,8 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x06action\x18\v \x01(\tR\x06action\x12\x1e\n" +
 	"\n" +
 	"namespaces\x18\f \x01(\bR\n" +
-	"namespaces\"\xe8\x02\n" +
+	"namespaces\x12'\n" +
+	"\x0fdeviating_steps\x18\x1e \x01(\bR\x0edeviatingSteps\"\xaf\x03\n" +
 	"\rProbeResponse\x125\n" +
 	"\aimpacts\x18\x01 \x03(\v2\x1b.spex.state.v1.ImpactRecordR\aimpacts\x127\n" +
 	"\tinstances\x18\x02 \x03(\v2\x19.spex.v1.AffectedInstanceR\tinstances\x12!\n" +
@@ -3740,7 +3830,13 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\rcounted_since\x18\x06 \x01(\x03R\fcountedSince\x121\n" +
 	"\bprofiles\x18\a \x03(\v2\x15.spex.peer.v1.ProfileR\bprofiles\x12\x12\n" +
 	"\x04more\x18\b \x01(\bR\x04more\x12#\n" +
-	"\rwithout_specs\x18\t \x03(\tR\fwithoutSpecs\"\xb9\x04\n" +
+	"\rwithout_specs\x18\t \x03(\tR\fwithoutSpecs\x12E\n" +
+	"\x0fdeviating_steps\x18\x1e \x03(\v2\x1c.spex.peer.v1.DeviatingStepsR\x0edeviatingSteps\"\x7f\n" +
+	"\x0eDeviatingSteps\x12\x12\n" +
+	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
+	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12 \n" +
+	"\vtransitions\x18\x03 \x03(\x06R\vtransitions\x12\x14\n" +
+	"\x05steps\x18\x04 \x03(\x12R\x05steps\"\xb9\x04\n" +
 	"\aProfile\x12\x1a\n" +
 	"\baffected\x18\x01 \x01(\bR\baffected\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x1a\n" +
@@ -4011,196 +4107,198 @@ func file_spex_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_spex_peer_v1_peer_proto_goTypes = []any{
 	(ChangeMembershipRequest_Kind)(0),      // 0: spex.peer.v1.ChangeMembershipRequest.Kind
 	(*Target)(nil),                         // 1: spex.peer.v1.Target
 	(*ForwardRequest)(nil),                 // 2: spex.peer.v1.ForwardRequest
 	(*ProbeRequest)(nil),                   // 3: spex.peer.v1.ProbeRequest
 	(*ProbeResponse)(nil),                  // 4: spex.peer.v1.ProbeResponse
-	(*Profile)(nil),                        // 5: spex.peer.v1.Profile
-	(*TrialRequest)(nil),                   // 6: spex.peer.v1.TrialRequest
-	(*SpecLimit)(nil),                      // 7: spex.peer.v1.SpecLimit
-	(*ReadModelsRequest)(nil),              // 8: spex.peer.v1.ReadModelsRequest
-	(*ReadModelsResponse)(nil),             // 9: spex.peer.v1.ReadModelsResponse
-	(*StepBatch)(nil),                      // 10: spex.peer.v1.StepBatch
-	(*StepBatchResult)(nil),                // 11: spex.peer.v1.StepBatchResult
-	(*SlotSpan)(nil),                       // 12: spex.peer.v1.SlotSpan
-	(*ForwardResponse)(nil),                // 13: spex.peer.v1.ForwardResponse
-	(*ProposeRequest)(nil),                 // 14: spex.peer.v1.ProposeRequest
-	(*ProposeResponse)(nil),                // 15: spex.peer.v1.ProposeResponse
-	(*ReadIndexRequest)(nil),               // 16: spex.peer.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),              // 17: spex.peer.v1.ReadIndexResponse
-	(*ConfirmRequest)(nil),                 // 18: spex.peer.v1.ConfirmRequest
-	(*ConfirmResponse)(nil),                // 19: spex.peer.v1.ConfirmResponse
-	(*PledgeRequest)(nil),                  // 20: spex.peer.v1.PledgeRequest
-	(*PledgeResponse)(nil),                 // 21: spex.peer.v1.PledgeResponse
-	(*JoinRequest)(nil),                    // 22: spex.peer.v1.JoinRequest
-	(*JoinResponse)(nil),                   // 23: spex.peer.v1.JoinResponse
-	(*StatusRequest)(nil),                  // 24: spex.peer.v1.StatusRequest
-	(*StatusResponse)(nil),                 // 25: spex.peer.v1.StatusResponse
-	(*Links)(nil),                          // 26: spex.peer.v1.Links
-	(*GroupStatus)(nil),                    // 27: spex.peer.v1.GroupStatus
-	(*Laggard)(nil),                        // 28: spex.peer.v1.Laggard
-	(*ReadReportsRequest)(nil),             // 29: spex.peer.v1.ReadReportsRequest
-	(*ReadReportsResponse)(nil),            // 30: spex.peer.v1.ReadReportsResponse
-	(*ChangeMembershipRequest)(nil),        // 31: spex.peer.v1.ChangeMembershipRequest
-	(*ChangeMembershipResponse)(nil),       // 32: spex.peer.v1.ChangeMembershipResponse
-	(*PlacementRequest)(nil),               // 33: spex.peer.v1.PlacementRequest
-	(*PlacementResponse)(nil),              // 34: spex.peer.v1.PlacementResponse
-	(*PlacementChange)(nil),                // 35: spex.peer.v1.PlacementChange
-	(*PlacementWait)(nil),                  // 36: spex.peer.v1.PlacementWait
-	(*ReadStateRequest)(nil),               // 37: spex.peer.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),              // 38: spex.peer.v1.ReadStateResponse
-	nil,                                    // 39: spex.peer.v1.Profile.MetaEntry
-	nil,                                    // 40: spex.peer.v1.Profile.DataEntry
-	(*v1.InitInstanceRequest)(nil),         // 41: spex.v1.InitInstanceRequest
-	(*v1.DeleteInstanceRequest)(nil),       // 42: spex.v1.DeleteInstanceRequest
-	(*v1.GetInstanceRequest)(nil),          // 43: spex.v1.GetInstanceRequest
-	(*v1.GetHistoryRequest)(nil),           // 44: spex.v1.GetHistoryRequest
-	(*v1.ListInstancesRequest)(nil),        // 45: spex.v1.ListInstancesRequest
-	(*v1.ListDeviationsRequest)(nil),       // 46: spex.v1.ListDeviationsRequest
-	(*v1.MockInstanceRequest)(nil),         // 47: spex.v1.MockInstanceRequest
-	(*v1.DeleteMatchingRequest)(nil),       // 48: spex.v1.DeleteMatchingRequest
-	(*v1.SendTestNotificationRequest)(nil), // 49: spex.v1.SendTestNotificationRequest
-	(*v1.MigrateInstancesRequest)(nil),     // 50: spex.v1.MigrateInstancesRequest
-	(*v1.CountInstancesRequest)(nil),       // 51: spex.v1.CountInstancesRequest
-	(*v11.CountRecords)(nil),               // 52: spex.state.v1.CountRecords
-	(*v11.RefuseStep)(nil),                 // 53: spex.state.v1.RefuseStep
-	(*v1.MarkLostCommitsRequest)(nil),      // 54: spex.v1.MarkLostCommitsRequest
-	(*v1.DeviationInfo)(nil),               // 55: spex.v1.DeviationInfo
-	(*v11.ImpactRecord)(nil),               // 56: spex.state.v1.ImpactRecord
-	(*v1.AffectedInstance)(nil),            // 57: spex.v1.AffectedInstance
-	(*v12.Sender)(nil),                     // 58: spex.types.v1.Sender
-	(*v12.Specification)(nil),              // 59: spex.types.v1.Specification
-	(*v11.Tally)(nil),                      // 60: spex.state.v1.Tally
-	(*v1.TransitionRequest)(nil),           // 61: spex.v1.TransitionRequest
-	(*v1.TransitionResult)(nil),            // 62: spex.v1.TransitionResult
-	(*v11.Split)(nil),                      // 63: spex.state.v1.Split
-	(*v1.StepResponse)(nil),                // 64: spex.v1.StepResponse
-	(*v1.DeleteInstanceResponse)(nil),      // 65: spex.v1.DeleteInstanceResponse
-	(*v1.GetInstanceResponse)(nil),         // 66: spex.v1.GetInstanceResponse
-	(*v1.GetHistoryResponse)(nil),          // 67: spex.v1.GetHistoryResponse
-	(*v1.ListInstancesResponse)(nil),       // 68: spex.v1.ListInstancesResponse
-	(*v1.ListDeviationsResponse)(nil),      // 69: spex.v1.ListDeviationsResponse
-	(*v1.DeleteMatchingResponse)(nil),      // 70: spex.v1.DeleteMatchingResponse
-	(*v1.NotificationTest)(nil),            // 71: spex.v1.NotificationTest
-	(*v1.TrySpecificationResponse)(nil),    // 72: spex.v1.TrySpecificationResponse
-	(*v1.MigrateInstancesResponse)(nil),    // 73: spex.v1.MigrateInstancesResponse
-	(*v1.CountInstancesResponse)(nil),      // 74: spex.v1.CountInstancesResponse
-	(*v1.MarkLostCommitsResponse)(nil),     // 75: spex.v1.MarkLostCommitsResponse
-	(*v11.Command)(nil),                    // 76: spex.state.v1.Command
-	(*v12.ErrorDetail)(nil),                // 77: spex.types.v1.ErrorDetail
-	(*v11.Node)(nil),                       // 78: spex.state.v1.Node
-	(*v12.Space)(nil),                      // 79: spex.types.v1.Space
-	(*v12.Memory)(nil),                     // 80: spex.types.v1.Memory
-	(*v12.Notifications)(nil),              // 81: spex.types.v1.Notifications
-	(v12.ReportKind)(0),                    // 82: spex.types.v1.ReportKind
-	(*v1.Report)(nil),                      // 83: spex.v1.Report
-	(*v1.ReportGap)(nil),                   // 84: spex.v1.ReportGap
+	(*DeviatingSteps)(nil),                 // 5: spex.peer.v1.DeviatingSteps
+	(*Profile)(nil),                        // 6: spex.peer.v1.Profile
+	(*TrialRequest)(nil),                   // 7: spex.peer.v1.TrialRequest
+	(*SpecLimit)(nil),                      // 8: spex.peer.v1.SpecLimit
+	(*ReadModelsRequest)(nil),              // 9: spex.peer.v1.ReadModelsRequest
+	(*ReadModelsResponse)(nil),             // 10: spex.peer.v1.ReadModelsResponse
+	(*StepBatch)(nil),                      // 11: spex.peer.v1.StepBatch
+	(*StepBatchResult)(nil),                // 12: spex.peer.v1.StepBatchResult
+	(*SlotSpan)(nil),                       // 13: spex.peer.v1.SlotSpan
+	(*ForwardResponse)(nil),                // 14: spex.peer.v1.ForwardResponse
+	(*ProposeRequest)(nil),                 // 15: spex.peer.v1.ProposeRequest
+	(*ProposeResponse)(nil),                // 16: spex.peer.v1.ProposeResponse
+	(*ReadIndexRequest)(nil),               // 17: spex.peer.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),              // 18: spex.peer.v1.ReadIndexResponse
+	(*ConfirmRequest)(nil),                 // 19: spex.peer.v1.ConfirmRequest
+	(*ConfirmResponse)(nil),                // 20: spex.peer.v1.ConfirmResponse
+	(*PledgeRequest)(nil),                  // 21: spex.peer.v1.PledgeRequest
+	(*PledgeResponse)(nil),                 // 22: spex.peer.v1.PledgeResponse
+	(*JoinRequest)(nil),                    // 23: spex.peer.v1.JoinRequest
+	(*JoinResponse)(nil),                   // 24: spex.peer.v1.JoinResponse
+	(*StatusRequest)(nil),                  // 25: spex.peer.v1.StatusRequest
+	(*StatusResponse)(nil),                 // 26: spex.peer.v1.StatusResponse
+	(*Links)(nil),                          // 27: spex.peer.v1.Links
+	(*GroupStatus)(nil),                    // 28: spex.peer.v1.GroupStatus
+	(*Laggard)(nil),                        // 29: spex.peer.v1.Laggard
+	(*ReadReportsRequest)(nil),             // 30: spex.peer.v1.ReadReportsRequest
+	(*ReadReportsResponse)(nil),            // 31: spex.peer.v1.ReadReportsResponse
+	(*ChangeMembershipRequest)(nil),        // 32: spex.peer.v1.ChangeMembershipRequest
+	(*ChangeMembershipResponse)(nil),       // 33: spex.peer.v1.ChangeMembershipResponse
+	(*PlacementRequest)(nil),               // 34: spex.peer.v1.PlacementRequest
+	(*PlacementResponse)(nil),              // 35: spex.peer.v1.PlacementResponse
+	(*PlacementChange)(nil),                // 36: spex.peer.v1.PlacementChange
+	(*PlacementWait)(nil),                  // 37: spex.peer.v1.PlacementWait
+	(*ReadStateRequest)(nil),               // 38: spex.peer.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),              // 39: spex.peer.v1.ReadStateResponse
+	nil,                                    // 40: spex.peer.v1.Profile.MetaEntry
+	nil,                                    // 41: spex.peer.v1.Profile.DataEntry
+	(*v1.InitInstanceRequest)(nil),         // 42: spex.v1.InitInstanceRequest
+	(*v1.DeleteInstanceRequest)(nil),       // 43: spex.v1.DeleteInstanceRequest
+	(*v1.GetInstanceRequest)(nil),          // 44: spex.v1.GetInstanceRequest
+	(*v1.GetHistoryRequest)(nil),           // 45: spex.v1.GetHistoryRequest
+	(*v1.ListInstancesRequest)(nil),        // 46: spex.v1.ListInstancesRequest
+	(*v1.ListDeviationsRequest)(nil),       // 47: spex.v1.ListDeviationsRequest
+	(*v1.MockInstanceRequest)(nil),         // 48: spex.v1.MockInstanceRequest
+	(*v1.DeleteMatchingRequest)(nil),       // 49: spex.v1.DeleteMatchingRequest
+	(*v1.SendTestNotificationRequest)(nil), // 50: spex.v1.SendTestNotificationRequest
+	(*v1.MigrateInstancesRequest)(nil),     // 51: spex.v1.MigrateInstancesRequest
+	(*v1.CountInstancesRequest)(nil),       // 52: spex.v1.CountInstancesRequest
+	(*v11.CountRecords)(nil),               // 53: spex.state.v1.CountRecords
+	(*v11.RefuseStep)(nil),                 // 54: spex.state.v1.RefuseStep
+	(*v1.MarkLostCommitsRequest)(nil),      // 55: spex.v1.MarkLostCommitsRequest
+	(*v1.DeviationInfo)(nil),               // 56: spex.v1.DeviationInfo
+	(*v11.ImpactRecord)(nil),               // 57: spex.state.v1.ImpactRecord
+	(*v1.AffectedInstance)(nil),            // 58: spex.v1.AffectedInstance
+	(*v12.Sender)(nil),                     // 59: spex.types.v1.Sender
+	(*v12.Specification)(nil),              // 60: spex.types.v1.Specification
+	(*v11.Tally)(nil),                      // 61: spex.state.v1.Tally
+	(*v1.TransitionRequest)(nil),           // 62: spex.v1.TransitionRequest
+	(*v1.TransitionResult)(nil),            // 63: spex.v1.TransitionResult
+	(*v11.Split)(nil),                      // 64: spex.state.v1.Split
+	(*v1.StepResponse)(nil),                // 65: spex.v1.StepResponse
+	(*v1.DeleteInstanceResponse)(nil),      // 66: spex.v1.DeleteInstanceResponse
+	(*v1.GetInstanceResponse)(nil),         // 67: spex.v1.GetInstanceResponse
+	(*v1.GetHistoryResponse)(nil),          // 68: spex.v1.GetHistoryResponse
+	(*v1.ListInstancesResponse)(nil),       // 69: spex.v1.ListInstancesResponse
+	(*v1.ListDeviationsResponse)(nil),      // 70: spex.v1.ListDeviationsResponse
+	(*v1.DeleteMatchingResponse)(nil),      // 71: spex.v1.DeleteMatchingResponse
+	(*v1.NotificationTest)(nil),            // 72: spex.v1.NotificationTest
+	(*v1.TrySpecificationResponse)(nil),    // 73: spex.v1.TrySpecificationResponse
+	(*v1.MigrateInstancesResponse)(nil),    // 74: spex.v1.MigrateInstancesResponse
+	(*v1.CountInstancesResponse)(nil),      // 75: spex.v1.CountInstancesResponse
+	(*v1.MarkLostCommitsResponse)(nil),     // 76: spex.v1.MarkLostCommitsResponse
+	(*v11.Command)(nil),                    // 77: spex.state.v1.Command
+	(*v12.ErrorDetail)(nil),                // 78: spex.types.v1.ErrorDetail
+	(*v11.Node)(nil),                       // 79: spex.state.v1.Node
+	(*v12.Space)(nil),                      // 80: spex.types.v1.Space
+	(*v12.Memory)(nil),                     // 81: spex.types.v1.Memory
+	(*v12.Notifications)(nil),              // 82: spex.types.v1.Notifications
+	(v12.ReportKind)(0),                    // 83: spex.types.v1.ReportKind
+	(*v1.Report)(nil),                      // 84: spex.v1.Report
+	(*v1.ReportGap)(nil),                   // 85: spex.v1.ReportGap
 }
 var file_spex_peer_v1_peer_proto_depIdxs = []int32{
 	1,  // 0: spex.peer.v1.ForwardRequest.target:type_name -> spex.peer.v1.Target
-	7,  // 1: spex.peer.v1.ForwardRequest.limits:type_name -> spex.peer.v1.SpecLimit
-	12, // 2: spex.peer.v1.ForwardRequest.slots:type_name -> spex.peer.v1.SlotSpan
-	41, // 3: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
-	10, // 4: spex.peer.v1.ForwardRequest.steps:type_name -> spex.peer.v1.StepBatch
-	42, // 5: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
-	43, // 6: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
-	44, // 7: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
-	45, // 8: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
-	46, // 9: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
-	47, // 10: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
-	48, // 11: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
-	29, // 12: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
-	8,  // 13: spex.peer.v1.ForwardRequest.models:type_name -> spex.peer.v1.ReadModelsRequest
-	49, // 14: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
-	6,  // 15: spex.peer.v1.ForwardRequest.trial:type_name -> spex.peer.v1.TrialRequest
-	50, // 16: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
-	51, // 17: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
-	52, // 18: spex.peer.v1.ForwardRequest.count_records:type_name -> spex.state.v1.CountRecords
+	8,  // 1: spex.peer.v1.ForwardRequest.limits:type_name -> spex.peer.v1.SpecLimit
+	13, // 2: spex.peer.v1.ForwardRequest.slots:type_name -> spex.peer.v1.SlotSpan
+	42, // 3: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
+	11, // 4: spex.peer.v1.ForwardRequest.steps:type_name -> spex.peer.v1.StepBatch
+	43, // 5: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
+	44, // 6: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
+	45, // 7: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
+	46, // 8: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
+	47, // 9: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
+	48, // 10: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
+	49, // 11: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
+	30, // 12: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
+	9,  // 13: spex.peer.v1.ForwardRequest.models:type_name -> spex.peer.v1.ReadModelsRequest
+	50, // 14: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
+	7,  // 15: spex.peer.v1.ForwardRequest.trial:type_name -> spex.peer.v1.TrialRequest
+	51, // 16: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
+	52, // 17: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
+	53, // 18: spex.peer.v1.ForwardRequest.count_records:type_name -> spex.state.v1.CountRecords
 	3,  // 19: spex.peer.v1.ForwardRequest.probe:type_name -> spex.peer.v1.ProbeRequest
-	53, // 20: spex.peer.v1.ForwardRequest.missing_step:type_name -> spex.state.v1.RefuseStep
-	54, // 21: spex.peer.v1.ForwardRequest.lost_commits:type_name -> spex.v1.MarkLostCommitsRequest
-	55, // 22: spex.peer.v1.ProbeRequest.deviation:type_name -> spex.v1.DeviationInfo
-	56, // 23: spex.peer.v1.ProbeResponse.impacts:type_name -> spex.state.v1.ImpactRecord
-	57, // 24: spex.peer.v1.ProbeResponse.instances:type_name -> spex.v1.AffectedInstance
-	5,  // 25: spex.peer.v1.ProbeResponse.profiles:type_name -> spex.peer.v1.Profile
-	58, // 26: spex.peer.v1.Profile.sender:type_name -> spex.types.v1.Sender
-	39, // 27: spex.peer.v1.Profile.meta:type_name -> spex.peer.v1.Profile.MetaEntry
-	40, // 28: spex.peer.v1.Profile.data:type_name -> spex.peer.v1.Profile.DataEntry
-	59, // 29: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
-	60, // 30: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
-	61, // 31: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
-	62, // 32: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
-	63, // 33: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
-	64, // 34: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
-	11, // 35: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
-	65, // 36: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
-	66, // 37: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
-	67, // 38: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
-	68, // 39: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
-	69, // 40: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
-	70, // 41: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
-	30, // 42: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
-	9,  // 43: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
-	71, // 44: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
-	72, // 45: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
-	73, // 46: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
-	74, // 47: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
-	4,  // 48: spex.peer.v1.ForwardResponse.probe:type_name -> spex.peer.v1.ProbeResponse
-	75, // 49: spex.peer.v1.ForwardResponse.lost_commits:type_name -> spex.v1.MarkLostCommitsResponse
-	1,  // 50: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
-	76, // 51: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
-	77, // 52: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
-	1,  // 53: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 54: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 55: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 56: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
-	78, // 57: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
-	1,  // 58: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
-	27, // 59: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
-	79, // 60: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
-	80, // 61: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
-	81, // 62: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
-	26, // 63: spex.peer.v1.StatusResponse.links:type_name -> spex.peer.v1.Links
-	28, // 64: spex.peer.v1.GroupStatus.laggards:type_name -> spex.peer.v1.Laggard
-	82, // 65: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
-	83, // 66: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
-	84, // 67: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
-	1,  // 68: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
-	0,  // 69: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
-	1,  // 70: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
-	35, // 71: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
-	35, // 72: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
-	35, // 73: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
-	36, // 74: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
-	1,  // 75: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
-	2,  // 76: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
-	14, // 77: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
-	16, // 78: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
-	18, // 79: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
-	20, // 80: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
-	22, // 81: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
-	24, // 82: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
-	31, // 83: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
-	33, // 84: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
-	37, // 85: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
-	13, // 86: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
-	15, // 87: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
-	17, // 88: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
-	19, // 89: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
-	21, // 90: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
-	23, // 91: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
-	25, // 92: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
-	32, // 93: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
-	34, // 94: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
-	38, // 95: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
-	86, // [86:96] is the sub-list for method output_type
-	76, // [76:86] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	54, // 20: spex.peer.v1.ForwardRequest.missing_step:type_name -> spex.state.v1.RefuseStep
+	55, // 21: spex.peer.v1.ForwardRequest.lost_commits:type_name -> spex.v1.MarkLostCommitsRequest
+	56, // 22: spex.peer.v1.ProbeRequest.deviation:type_name -> spex.v1.DeviationInfo
+	57, // 23: spex.peer.v1.ProbeResponse.impacts:type_name -> spex.state.v1.ImpactRecord
+	58, // 24: spex.peer.v1.ProbeResponse.instances:type_name -> spex.v1.AffectedInstance
+	6,  // 25: spex.peer.v1.ProbeResponse.profiles:type_name -> spex.peer.v1.Profile
+	5,  // 26: spex.peer.v1.ProbeResponse.deviating_steps:type_name -> spex.peer.v1.DeviatingSteps
+	59, // 27: spex.peer.v1.Profile.sender:type_name -> spex.types.v1.Sender
+	40, // 28: spex.peer.v1.Profile.meta:type_name -> spex.peer.v1.Profile.MetaEntry
+	41, // 29: spex.peer.v1.Profile.data:type_name -> spex.peer.v1.Profile.DataEntry
+	60, // 30: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
+	61, // 31: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
+	62, // 32: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
+	63, // 33: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
+	64, // 34: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
+	65, // 35: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
+	12, // 36: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
+	66, // 37: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
+	67, // 38: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
+	68, // 39: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
+	69, // 40: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
+	70, // 41: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
+	71, // 42: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
+	31, // 43: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
+	10, // 44: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
+	72, // 45: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
+	73, // 46: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
+	74, // 47: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
+	75, // 48: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
+	4,  // 49: spex.peer.v1.ForwardResponse.probe:type_name -> spex.peer.v1.ProbeResponse
+	76, // 50: spex.peer.v1.ForwardResponse.lost_commits:type_name -> spex.v1.MarkLostCommitsResponse
+	1,  // 51: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
+	77, // 52: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
+	78, // 53: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
+	1,  // 54: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 55: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 56: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 57: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
+	79, // 58: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
+	1,  // 59: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
+	28, // 60: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
+	80, // 61: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
+	81, // 62: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
+	82, // 63: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
+	27, // 64: spex.peer.v1.StatusResponse.links:type_name -> spex.peer.v1.Links
+	29, // 65: spex.peer.v1.GroupStatus.laggards:type_name -> spex.peer.v1.Laggard
+	83, // 66: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
+	84, // 67: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
+	85, // 68: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
+	1,  // 69: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
+	0,  // 70: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
+	1,  // 71: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
+	36, // 72: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
+	36, // 73: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
+	36, // 74: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
+	37, // 75: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
+	1,  // 76: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
+	2,  // 77: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
+	15, // 78: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
+	17, // 79: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
+	19, // 80: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
+	21, // 81: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
+	23, // 82: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
+	25, // 83: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
+	32, // 84: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
+	34, // 85: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
+	38, // 86: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
+	14, // 87: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
+	16, // 88: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
+	18, // 89: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
+	20, // 90: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
+	22, // 91: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
+	24, // 92: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
+	26, // 93: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
+	33, // 94: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
+	35, // 95: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
+	39, // 96: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
+	87, // [87:97] is the sub-list for method output_type
+	77, // [77:87] is the sub-list for method input_type
+	77, // [77:77] is the sub-list for extension type_name
+	77, // [77:77] is the sub-list for extension extendee
+	0,  // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_spex_peer_v1_peer_proto_init() }
@@ -4229,7 +4327,7 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardRequest_MissingStep)(nil),
 		(*ForwardRequest_LostCommits)(nil),
 	}
-	file_spex_peer_v1_peer_proto_msgTypes[12].OneofWrappers = []any{
+	file_spex_peer_v1_peer_proto_msgTypes[13].OneofWrappers = []any{
 		(*ForwardResponse_Init)(nil),
 		(*ForwardResponse_Steps)(nil),
 		(*ForwardResponse_Delete)(nil),
@@ -4247,15 +4345,15 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardResponse_Probe)(nil),
 		(*ForwardResponse_LostCommits)(nil),
 	}
-	file_spex_peer_v1_peer_proto_msgTypes[24].OneofWrappers = []any{}
-	file_spex_peer_v1_peer_proto_msgTypes[28].OneofWrappers = []any{}
+	file_spex_peer_v1_peer_proto_msgTypes[25].OneofWrappers = []any{}
+	file_spex_peer_v1_peer_proto_msgTypes[29].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_peer_v1_peer_proto_rawDesc), len(file_spex_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
