@@ -44,7 +44,7 @@ func compare(t testing.TB, l *life, seen coverage) *comparison {
 	seen["lives"]++
 	seen["steps"] += len(l.Steps)
 	seen["doubts"] += len(c.want.Doubts)
-	for _, name := range l.played {
+	for _, name := range l.cases() {
 		seen[name]++
 	}
 	return c
@@ -59,8 +59,12 @@ func (c *comparison) String() string {
 	for _, p := range c.got.instance.GetPossibleDeviations() {
 		named = append(named, fmt.Sprint(titleOf(p), " for ", p.GetReason(), " at the seqs ", p.GetSeqs()))
 	}
-	return fmt.Sprintf("%s\nplain reading: %v\nprovable: %v\ndoubts: %v\naccused: %v\nnamed: %q\n%v", strings.Join(c.wrong, "\n"),
-		c.plain, c.want.Provable, c.want.Doubts, c.got.accused, named, c.life)
+	var shown []int
+	for _, st := range c.got.steps[1:] {
+		shown = append(shown, eventOf(st))
+	}
+	return fmt.Sprintf("%s\nplain reading: %v\nprovable: %v\ndoubts: %v\naccused: %v\nnamed: %q\nshown order: %v\n%v", strings.Join(c.wrong, "\n"),
+		c.plain, c.want.Provable, c.want.Doubts, c.got.accused, named, shown, c.life)
 }
 
 // shrunk returns the comparison of a life without the steps on which the first disagreement does not depend.

@@ -3,6 +3,7 @@ package order
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -25,6 +26,8 @@ type setting struct {
 	scenesApart int
 	// delayed says that one in so many steps is delayed by seconds, if not one in five.
 	delayed int
+	// untimed says that one in so many steps has no event time. With 1, the beginning has none either.
+	untimed int
 	// tables tell of all steps if onlyTables is set. Otherwise a table tells of some actions, and a service without a sender of the others.
 	tables, onlyTables bool
 	versions, exact    bool
@@ -112,7 +115,64 @@ func drawLife(d dice, s setting, specification reference.Specification) *life {
 		l.ordinaryStep()
 	}
 	l.pause(pick(d, time.Minute, time.Minute, longSilence), reference.Look)
+	if s.untimed > 0 {
+		l.leaveOutTimes()
+	}
 	return l
+}
+
+// The cases that a life can have besides its scenes.
+const (
+	withoutTimes  = "a life without times"
+	untimedStep   = "a step without a time among steps with one"
+	untimedInRace = "a step without a time within 100 ms of another process"
+)
+
+// leaveOutTimes turns steps into synchronous calls, which have no event time.
+func (l *life) leaveOutTimes() {
+	for i := range l.Steps {
+		st := &l.Steps[i]
+		if l.dice.oneIn(l.untimed) && l.mayLackTime(*st) {
+			st.Untimed, st.Time, st.Version = true, st.Arrived, 0 // a version needs a time
+		}
+	}
+}
+
+// mayLackTime reports whether the generator covers a step without a time. It leaves out three cases:
+//   - The step overtakes a step that has a time. The manual promises no verdict then.
+//   - The step is missing. Spex takes a later forbidden step with its action and no time for its repetition, whatever the request id.
+//   - The step follows a race. Spex does not ask whether the other order of that race would explain a fault from this step on.
+func (l *life) mayLackTime(st reference.Step) bool {
+	if st.Process == "" || st.Hole {
+		return false
+	}
+	if l.untimed == 1 {
+		return true
+	}
+	earlier := l.Life
+	earlier.Steps = slices.DeleteFunc(slices.Clone(l.Steps), func(o reference.Step) bool { return o == st || o.Time > st.Arrived })
+	overtakes := slices.ContainsFunc(earlier.Steps, func(o reference.Step) bool { return o.Arrived > st.Arrived })
+	return !overtakes && earlier.IsOrdered()
+}
+
+// cases returns the names of the scenes and other cases that the life has.
+func (l *life) cases() []string {
+	names := slices.Collect(maps.Values(l.played))
+	if l.untimed == 1 {
+		return append(names, withoutTimes)
+	}
+	for _, st := range l.Steps {
+		isClose := func(other reference.Step) bool {
+			return other.Process != st.Process && !other.Untimed && (other.Time-st.Time).Abs() <= 100*time.Millisecond
+		}
+		if st.Untimed {
+			names = append(names, untimedStep)
+		}
+		if st.Untimed && slices.ContainsFunc(l.Steps, isClose) {
+			names = append(names, untimedInRace)
+		}
+	}
+	return names
 }
 
 // step returns the step with a number, or else the zero value.
@@ -288,6 +348,9 @@ func (l *life) String() string {
 	for _, st := range l.Plain() {
 		fmt.Fprintf(&b, "#%d %s key=%d amount=%d balance=%d at %v by %s, arrives %v later",
 			st.Number, st.Action, st.Key, st.Amount, st.Balance, st.Time, cmp.Or(st.Process, "nobody"), (st.Arrived - st.Time).Round(time.Microsecond))
+		if st.Untimed {
+			b.WriteString(", without a time")
+		}
 		if st.Version != 0 {
 			fmt.Fprintf(&b, ", version %d", st.Version)
 		}

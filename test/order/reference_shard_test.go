@@ -77,9 +77,12 @@ func (h *hearing) version() uint64 {
 }
 
 func (h *hearing) initialise() {
-	h.propose(&statev1.Command{Kind: &statev1.Command_InitInstance{InitInstance: &statev1.InitInstance{
-		Key: &statev1.Key{Namespace: namespace, Id: lifeID}, Spec: h.specification.Name, SpecVersion: h.version(), EventTime: h.start.UnixNano(),
-	}}})
+	key := &statev1.Key{Namespace: namespace, Id: lifeID}
+	beginning := &statev1.InitInstance{Key: key, Spec: h.specification.Name, SpecVersion: h.version()}
+	if h.untimed != 1 {
+		beginning.EventTime = h.start.UnixNano()
+	}
+	h.propose(&statev1.Command{Kind: &statev1.Command_InitInstance{InitInstance: beginning}})
 }
 
 func (h *hearing) deliver(st reference.Step) {
@@ -142,6 +145,9 @@ func (h *hearing) request(st reference.Step) *spexv1.TransitionRequest {
 	}
 	if hasBalance(st) {
 		r.Data["balance"] = strconv.Itoa(st.Balance)
+	}
+	if st.Untimed {
+		r.EventTime = nil
 	}
 	if st.Version != 0 {
 		r.Version = new(uint64(st.Version))

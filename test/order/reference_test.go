@@ -26,6 +26,7 @@ var (
 	scenesOfHoles    = []scene{mistake, mistake, mistake, silence, hole, hole, mistakeNearHole, race, clash}
 	scenesOfLosses   = []scene{mistake, mistake, mistake, silence, race, clash, hole, skippedRecord, restoreWithLoss, recovery, lostCause}
 	scenesOfFaults   = []scene{mistake, mistake, mistake, silence, race, clash}
+	scenesOfCalls    = []scene{mistake, mistake, silence, stall, race, race, slowClock, clash}
 )
 
 var settings = []setting{
@@ -57,6 +58,10 @@ var settings = []setting{
 	{name: "busy", lives: 2, steps: 200, scenesApart: 70, scenes: []scene{mistake, clash}, busy: true, delayed: 150, tangled: true},
 	{name: "stalling", lives: 1, steps: 120, scenesApart: 50, scenes: []scene{mistake, clash}, busy: true, tangled: true},
 	{name: "overlapping", lives: 2, steps: 200, scenesApart: 70, scenes: []scene{mistake, race}, overlapping: true},
+	{name: "untimed", lives: 4, steps: 20, scenesApart: 6, scenes: scenesOfCalls, untimed: 1},
+	{name: "mixed", lives: 4, steps: 20, scenesApart: 6, scenes: scenesOfCalls, untimed: 3, delayed: 20},
+	{name: "mixed-versions", lives: 4, steps: 20, scenesApart: 6, scenes: scenesOfCalls, untimed: 3, versions: true},
+	{name: "mixed-holes", lives: 4, steps: 20, scenesApart: 6, scenes: scenesOfHoles, untimed: 3, delayed: 20},
 }
 
 // The places of a provable fault.
@@ -137,11 +142,15 @@ func checkShares(t *testing.T, seen coverage) {
 			t.Errorf("less than %d %% of the provable faults %s are deviations", floor, place)
 		}
 	}
+	wanted := []string{withoutTimes, untimedStep, untimedInRace}
 	for _, s := range settings {
 		for _, one := range s.scenes {
-			if seed.IsDefault() && seen[one.name] == 0 {
-				t.Errorf("no life has had %s", one.name)
-			}
+			wanted = append(wanted, one.name)
+		}
+	}
+	for _, name := range wanted {
+		if seed.IsDefault() && seen[name] == 0 {
+			t.Errorf("no life has had %s", name)
 		}
 	}
 }

@@ -38,6 +38,8 @@ type Step struct {
 	Key, Amount, Balance int
 
 	Time, Arrived time.Duration
+	// Untimed is set if the step has no event time. Its Time is then that of its arrival.
+	Untimed bool
 	// Tolerance is how far its clock may be behind.
 	Tolerance time.Duration
 	// Process is who has told of the step. Each table is a process.
@@ -85,6 +87,8 @@ func (l Life) proves(a, b Step) bool {
 		return true
 	case b.Cause == a.Number, versionsDiffer(a, b), a.Committed && b.Committed:
 		return true
+	case a.Untimed, b.Untimed: // these keep the order of arrival
+		return true
 	case b.Arrived < a.Arrived && apart <= a.Tolerance: // a clock may be wrong
 		return false
 	case a.Process == b.Process:
@@ -97,6 +101,17 @@ func (l Life) proves(a, b Step) bool {
 		return true
 	}
 	return apart > 100*time.Millisecond
+}
+
+// IsOrdered reports whether the evidence proves the order of all steps.
+func (l Life) IsOrdered() bool {
+	steps := l.Plain()
+	for i, b := range steps {
+		if slices.ContainsFunc(steps[:i], func(a Step) bool { return !l.proves(a, b) }) {
+			return false
+		}
+	}
+	return true
 }
 
 // Faults returns those of the plain reading, in its order.
