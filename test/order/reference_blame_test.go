@@ -2,10 +2,8 @@ package order
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/spexio/spex/internal/testkit/reference"
-	"github.com/spexio/spex/spec"
 )
 
 // Beside a hole, it is not unique which of several faults is to blame. This file has the choices that Spex may make. None lets it accuse
@@ -38,44 +36,8 @@ func (c *comparison) mayBeBlamedInstead(f reference.Fault) bool {
 	return f.Kind == reference.Forbidden && slices.ContainsFunc(c.want.Provable.Without(c.got.accused...), precedes)
 }
 
-// hiddenNear returns the hidden faults within the tolerance of a fault.
-func (c *comparison) hiddenNear(f reference.Fault) reference.Faults {
-	isFar := func(o reference.Fault) bool {
-		return (c.step(o.Step).Time - c.step(f.Step).Time).Abs() > spec.DefaultClockTolerance
-	}
-	return slices.DeleteFunc(slices.Clone(c.hidden), isFar)
-}
-
-// isAvoided reports whether a history has only other faults than an accused one. Spex does not reorder steps at the price of a broken
-// rule that it has left possible among them.
-func (c *comparison) isAvoided(f reference.Fault, others reference.Faults) bool {
-	const near = 3
-	isThePrice := func(o reference.Fault) bool {
-		leftPossible := o.Kind == reference.Broken && c.countHoles() > 0 && !c.got.accused.Has(o)
-		return leftPossible && max(o.Step-f.Step, f.Step-o.Step) <= near
-	}
-	inOrder := c.Life
-	inOrder.Steps = c.Plain()
-	for i := range inOrder.Steps {
-		inOrder.Steps[i].Process = ""
-	}
-	return inOrder.Allows(others) || c.Allows(slices.DeleteFunc(slices.Clone(others), isThePrice))
-}
-
 // followsANamedHole reports whether a correct step is forbidden only in the wrong state after a hole, for which an earlier step has the name.
 func (c *comparison) followsANamedHole(f reference.Fault) bool {
 	isOfHole := func(o reference.Fault) bool { return o.Kind == reference.Forbidden && !c.whole.Has(o) }
 	return isOfHole(f) && slices.ContainsFunc(c.plain, func(o reference.Fault) bool { return o.Step < f.Step && isOfHole(o) && c.isNamed(o) })
-}
-
-// hasLeftByANamedStep reports whether the fault before a timeout is a step that its state forbids, and that has its name. Any hole that
-// explains the step has also ended the stay.
-func (c *comparison) hasLeftByANamedStep(f reference.Fault) bool {
-	i := slices.Index(c.plain, f)
-	if f.Kind != reference.Timeout || i < 1 {
-		return false
-	}
-	before := c.plain[i-1]
-	staysThere := strings.HasPrefix(before.Name, f.Name+"-") && strings.HasSuffix(before.Name, ">"+f.Name)
-	return staysThere && c.placeOf(before) != withoutHole && c.isNamed(before)
 }

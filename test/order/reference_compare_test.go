@@ -63,8 +63,8 @@ func (c *comparison) String() string {
 	for _, st := range c.got.steps[1:] {
 		shown = append(shown, eventOf(st))
 	}
-	return fmt.Sprintf("%s\nplain reading: %v\nprovable: %v\ndoubts: %v\naccused: %v\nnamed: %q\nshown order: %v\n%v", strings.Join(c.wrong, "\n"),
-		c.plain, c.want.Provable, c.want.Doubts, c.got.accused, named, shown, c.life)
+	return fmt.Sprintf("%s\nplain reading: %v\nprovable: %v\ndoubts: %v\naccused: %v\nnamed: %q\nshown order: %v\n%v",
+		strings.Join(c.wrong, "\n"), c.plain, c.want.Provable, c.want.Doubts, c.got.accused, named, shown, c.life)
 }
 
 // shrunk returns the comparison of a life without the steps on which the first disagreement does not depend.
@@ -100,7 +100,7 @@ func (c *comparison) checkAccusations() {
 		case c.want.Provable.Has(f):
 		case !c.plain.Has(f) && !c.hidden.Has(f) && !c.mayBeBlamedInstead(f):
 			c.fail("%v is accused, but is no fault of the plain reading", f)
-		case !c.plain.Has(f) && c.Allows(c.got.accused.Without(f)), c.plain.Has(f) && c.isAvoided(f, others):
+		case !c.plain.Has(f) && c.Allows(c.got.accused.Without(f)), c.plain.Has(f) && c.Allows(others):
 			c.fail("%v is accused, but a history avoids it", f)
 		}
 	}
@@ -165,25 +165,12 @@ func (c *comparison) isNamed(f reference.Fault) bool {
 			isItsStep := eventOf(st) == f.Step || f.Kind == reference.Overdue || f.Kind == reference.Timeout
 			return isItsStep && slices.Contains(titlesOf(st.GetPossibleDeviations()), titleOf(p))
 		}
-		// Like an accusation, a name for a search that gave up has the state of the order that Spex shows.
-		inShownOrder := isForTheLimit(p) && f.Kind == reference.Forbidden && p.GetTransition() != nil
-		if inShownOrder && slices.ContainsFunc(c.got.steps, shows) {
-			return true
-		}
-		needsNoStep := len(p.GetSeqs()) == maxNamedSteps || c.mayBeBlamedInstead(f) || c.followsItsName(f)
+		needsNoStep := len(p.GetSeqs()) == maxNamedSteps
 		if (fits(f) || slices.ContainsFunc(c.hidden, fits)) && (needsNoStep || slices.ContainsFunc(c.got.steps, shows)) {
 			return true
 		}
 	}
 	return len(names) >= maxNames
-}
-
-// followsItsName reports whether a hole has excused the same forbidden transition before. The instance may be in another state since.
-func (c *comparison) followsItsName(f reference.Fault) bool {
-	same := func(o reference.Fault) bool {
-		return o.Title() == f.Title() && o.Step < f.Step && c.placeOf(o) != withoutHole
-	}
-	return f.Kind == reference.Forbidden && slices.ContainsFunc(c.plain.Without(c.got.accused...), same)
 }
 
 // checkNames demands a name for each race and each hole that Spex has excused, and no name for anything else. The name is that of the first
@@ -198,19 +185,17 @@ func (c *comparison) checkNames() {
 	}
 	for _, doubt := range c.want.Doubts {
 		first := doubt[0]
-		fitting := slices.Concat(doubt, c.hiddenNear(first))
+		fitting := doubt
 		if c.placeOf(first) == withoutHole {
 			fitting = doubt[:1]
 		}
-		followsAName := c.followsANamedHole(first) || c.hasLeftByANamedStep(first)
-		if !c.got.accused.Has(first) && !slices.ContainsFunc(fitting, c.isNamed) && !followsAName {
+		if !c.got.accused.Has(first) && !slices.ContainsFunc(fitting, c.isNamed) && !c.followsANamedHole(first) {
 			c.fail("%v is excused, but has no name", first)
 		}
 	}
 	excused = slices.Concat(excused, c.hidden)
 	for _, p := range c.got.instance.GetPossibleDeviations() {
-		hasNoRoom := p.GetKind() == typesv1.ReportKind_REPORT_KIND_UNSPECIFIED && len(c.got.instance.GetPossibleDeviations()) >= maxNames
-		if !hasNoRoom && !slices.ContainsFunc(excused, func(f reference.Fault) bool { return f.Title() == titleOf(p) }) {
+		if !slices.ContainsFunc(excused, func(f reference.Fault) bool { return f.Title() == titleOf(p) }) {
 			c.fail("%q is named, but is no excused fault of the plain reading", titleOf(p))
 		}
 	}
