@@ -41,6 +41,9 @@ func compare(t testing.TB, l *life, seen coverage) *comparison {
 	c.checkProvable()
 	c.checkNames()
 	c.checkCounts()
+	c.checkEntries()
+	c.checkUncheckedRules()
+	c.checkOpenPasses()
 	seen["lives"]++
 	seen["steps"] += len(l.Steps)
 	seen["doubts"] += len(c.want.Doubts)
@@ -63,8 +66,8 @@ func (c *comparison) String() string {
 	for _, st := range c.got.steps[1:] {
 		shown = append(shown, eventOf(st))
 	}
-	return fmt.Sprintf("%s\nplain reading: %v\nprovable: %v\ndoubts: %v\naccused: %v\nnamed: %q\nshown order: %v\n%v",
-		strings.Join(c.wrong, "\n"), c.plain, c.want.Provable, c.want.Doubts, c.got.accused, named, shown, c.life)
+	return fmt.Sprintf("%s\nplain reading: %v\nprovable: %v\ndoubts: %v\naccused: %v\nnamed: %q\nlisted: %q\nshown order: %v\n%v",
+		strings.Join(c.wrong, "\n"), c.plain, c.want.Provable, c.want.Doubts, c.got.accused, named, c.entries(), shown, c.life)
 }
 
 // shrunk returns the comparison of a life without the steps on which the first disagreement does not depend.

@@ -28,6 +28,8 @@ type setting struct {
 	delayed int
 	// untimed says that one in so many steps has no event time. With 1, the beginning has none either.
 	untimed int
+	// flawed lets one step, or all from that step on, lack a field. It needs versions, since the order can decide which rule needs the field.
+	flawed bool
 	// tables tell of all steps if onlyTables is set. Otherwise a table tells of some actions, and a service without a sender of the others.
 	tables, onlyTables bool
 	versions, exact    bool
@@ -63,6 +65,8 @@ type life struct {
 	refusals []reference.Step
 	// losses has the reason of package missingstep for each hole that is no dropped step, by its number.
 	losses map[int]string
+	// flaw is how the steps lack their field.
+	flaw string
 	// seed decides what happens to the machines.
 	seed uint64
 	// inTransaction is set if the first two steps are one transaction.
@@ -118,6 +122,9 @@ func drawLife(d dice, s setting, specification reference.Specification) *life {
 	if s.untimed > 0 {
 		l.leaveOutTimes()
 	}
+	if s.flawed {
+		l.spoilField()
+	}
 	return l
 }
 
@@ -153,6 +160,49 @@ func (l *life) mayLackTime(st reference.Step) bool {
 	earlier.Steps = slices.DeleteFunc(slices.Clone(l.Steps), func(o reference.Step) bool { return o == st || o.Time > st.Arrived })
 	overtakes := slices.ContainsFunc(earlier.Steps, func(o reference.Step) bool { return o.Arrived > st.Arrived })
 	return !overtakes && earlier.IsOrdered()
+}
+
+// The ways in which a step can lack a field.
+const (
+	leftOut   = "a field that is left out"
+	renamed   = "a renamed field"
+	malformed = "a malformed field"
+)
+
+// spoilField takes a field from one step, or from all steps after a release. Often the rules need that field, but not always.
+func (l *life) spoilField() {
+	d := l.dice
+	field := pick(d, l.specification.Fields...)
+	if d.oneIn(8) {
+		field = pick(d, reference.Key, reference.Amount, reference.Balance)
+	}
+	l.flaw = pick(d, leftOut, renamed, malformed)
+	if field == reference.Key && l.flaw == malformed { // each text is a key
+		l.flaw = renamed
+	}
+	first := 0
+	if l.specification.Name == reference.Show.Name && field == reference.Key {
+		// This leaves out true faults of rules after a step without its key. Spex lets that one step excuse faults of all keys.
+		for _, f := range l.Faults() {
+			if f.Kind != reference.Forbidden {
+				first = max(first, f.Step+1)
+			}
+		}
+	}
+	var fitting []*reference.Step
+	for i, st := range l.Steps {
+		hasField := st.Process != "" && !st.Hole && (field != reference.Balance || hasBalance(st))
+		if hasField && st.Number >= first {
+			fitting = append(fitting, &l.Steps[i])
+		}
+	}
+	fitting = fitting[d.IntN(len(fitting)+1)*3/4:]
+	if d.oneIn(2) {
+		fitting = fitting[:min(len(fitting), 1)]
+	}
+	for _, st := range fitting {
+		st.Lacks, st.Malformed = field, l.flaw == malformed
+	}
 }
 
 // cases returns the names of the scenes and other cases that the life has.
@@ -350,6 +400,9 @@ func (l *life) String() string {
 			st.Number, st.Action, st.Key, st.Amount, st.Balance, st.Time, cmp.Or(st.Process, "nobody"), (st.Arrived - st.Time).Round(time.Microsecond))
 		if st.Untimed {
 			b.WriteString(", without a time")
+		}
+		if st.Lacks != "" {
+			fmt.Fprintf(&b, ", LACKS %s (%s)", st.Lacks, l.flaw)
 		}
 		if st.Version != 0 {
 			fmt.Fprintf(&b, ", version %d", st.Version)

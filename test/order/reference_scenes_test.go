@@ -32,6 +32,8 @@ func (l *life) play(s scene) {
 // Each deadline and timeout ends within one long silence, or two short ones. None ends while steps are coming.
 const shortSilence, longSilence = 2 * time.Hour, 4 * time.Hour
 
+var nothing = scene{"nothing", func(*life) bool { return true }}
+
 var mistake = scene{"a mistake", func(l *life) bool {
 	steps := l.find(1, func(steps ...reference.Step) bool { return !l.isCorrect(steps...) })
 	l.happen(steps...)
@@ -215,6 +217,13 @@ func anyStep(reference.Step) bool { return true }
 func drop(_ *life, st *reference.Step) { st.Hole = true }
 
 var hole = holeScene("a hole", anyStep, drop)
+
+// quietHole drops any correct step. Often no later step misses it.
+var quietHole = scene{"a hole at any step", func(l *life) bool {
+	l.ordinaryStep()
+	drop(l, &l.Steps[len(l.Steps)-1])
+	return true
+}}
 
 var holeInSum = holeScene("a missing negative term", func(st reference.Step) bool { return st.Action == "book" && st.Key == 1 }, drop)
 

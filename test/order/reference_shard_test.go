@@ -146,6 +146,16 @@ func (h *hearing) request(st reference.Step) *spexv1.TransitionRequest {
 	if hasBalance(st) {
 		r.Data["balance"] = strconv.Itoa(st.Balance)
 	}
+	switch {
+	case st.Lacks == "":
+	case h.flaw == malformed:
+		r.Data[st.Lacks] += " EUR"
+	case h.flaw == renamed:
+		r.Data["new_"+st.Lacks] = r.Data[st.Lacks]
+		delete(r.Data, st.Lacks)
+	default:
+		delete(r.Data, st.Lacks)
+	}
 	if st.Untimed {
 		r.EventTime = nil
 	}
@@ -179,10 +189,13 @@ type answer struct {
 	instance *spexv1.Instance
 	steps    []*spexv1.Step
 	accused  reference.Faults
+	// listed has the entries of the list for what is not checked.
+	listed []*spexv1.BlindSpot
 }
 
 func (h *hearing) answer() (a answer) {
 	a.instance, a.steps = h.machines.read(lifeID)
+	a.listed = h.machines.list().GetBlindSpots()
 	for _, st := range a.steps {
 		if st.GetVerdict() != typesv1.Verdict_VERDICT_OK {
 			name := transitionName(&typesv1.Transition{From: st.GetFromState(), Action: st.GetAction(), To: st.GetState()})

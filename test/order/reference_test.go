@@ -62,6 +62,10 @@ var settings = []setting{
 	{name: "mixed", lives: 4, steps: 20, scenesApart: 6, scenes: scenesOfCalls, untimed: 3, delayed: 20},
 	{name: "mixed-versions", lives: 4, steps: 20, scenesApart: 6, scenes: scenesOfCalls, untimed: 3, versions: true},
 	{name: "mixed-holes", lives: 4, steps: 20, scenesApart: 6, scenes: scenesOfHoles, untimed: 3, delayed: 20},
+	{name: "correct", lives: 4, steps: 16, scenesApart: 16, scenes: []scene{nothing}},
+	{name: "quiet-holes", lives: 12, steps: 4, scenesApart: 3, scenes: []scene{quietHole}},
+	{name: "flawed", lives: 12, steps: 12, scenesApart: 6, scenes: scenesOfFaults, flawed: true, versions: true},
+	{name: "flawed-holes", lives: 8, steps: 12, scenesApart: 6, scenes: scenesOfHoles, flawed: true, versions: true},
 }
 
 // The places of a provable fault.
@@ -142,7 +146,8 @@ func checkShares(t *testing.T, seen coverage) {
 			t.Errorf("less than %d %% of the provable faults %s are deviations", floor, place)
 		}
 	}
-	wanted := []string{withoutTimes, untimedStep, untimedInRace}
+	wanted := []string{withoutTimes, untimedStep, untimedInRace, leftOut, renamed, malformed}
+	wanted = append(wanted, nothingListed, neededField, unneededField, openByPast, openOnlyByHoles)
 	for _, s := range settings {
 		for _, one := range s.scenes {
 			wanted = append(wanted, one.name)

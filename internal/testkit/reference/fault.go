@@ -12,6 +12,8 @@ const (
 	Broken    = "broken"
 	Overdue   = "overdue"
 	Timeout   = "timeout"
+	// unchecked is no fault of the history, but one of its reports: a rule needs a value that a step lacks.
+	unchecked = "unchecked"
 )
 
 // A Fault is one thing that is wrong with a history.
@@ -40,6 +42,11 @@ func (all Faults) Has(f Fault) bool {
 // Without returns the set less some faults.
 func (all Faults) Without(some ...Fault) Faults {
 	return slices.DeleteFunc(slices.Clone(all), Faults(some).Has)
+}
+
+// decided returns the set less the rules that lack a value. It changes the set.
+func (all Faults) decided() Faults {
+	return slices.DeleteFunc(all, func(f Fault) bool { return f.Kind == unchecked })
 }
 
 // from returns the set with one of its faults first.
@@ -73,6 +80,20 @@ func (c *check) move(state, to string, from ...string) string {
 func (c *check) require(rule string, holds bool) {
 	if !holds {
 		c.faults = append(c.faults, Fault{Step: c.Number, Kind: Broken, Name: rule})
+	}
+}
+
+// canCheck reports whether a rule has its values. Otherwise the rule is unchecked.
+func (c *check) canCheck(rule string, lacksValue bool) bool {
+	if lacksValue {
+		c.leaveUnchecked(rule)
+	}
+	return !lacksValue
+}
+
+func (c *check) leaveUnchecked(rules ...string) {
+	for _, rule := range rules {
+		c.faults = append(c.faults, Fault{Step: c.Number, Kind: unchecked, Name: rule})
 	}
 }
 

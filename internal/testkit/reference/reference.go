@@ -4,7 +4,7 @@
 // The evidence about an instance is its steps, what is proved about their order, and its holes. The plain reading has the steps by
 // version and time, with the holes empty. A history is any order that fits the evidence, with each hole empty or filled. A history
 // avoids a fault of the plain reading if it lacks that fault, and adds no other. A fault that no history avoids is a deviation. Any
-// other fault of the plain reading is a possible deviation.
+// other fault of the plain reading is a possible deviation. A rule is unchecked if it needs a value that a step lacks.
 package reference
 
 import (
@@ -27,6 +27,13 @@ const (
 	Recovery = "(recovery)"
 )
 
+// The fields of a step.
+const (
+	Key     = "key"
+	Amount  = "amount"
+	Balance = "balance"
+)
+
 // Keys is the number of values that Step.Key can have.
 const Keys = 2
 
@@ -36,6 +43,9 @@ type Step struct {
 	Number               int
 	Action               string
 	Key, Amount, Balance int
+	// Lacks is the field for which the report has no usable value, if any. Malformed is set if the field is present all the same.
+	Lacks     string
+	Malformed bool
 
 	Time, Arrived time.Duration
 	// Untimed is set if the step has no event time. Its Time is then that of its arrival.
@@ -118,7 +128,10 @@ func (l Life) IsOrdered() bool {
 func (l Life) Faults() Faults { return Read(l.Start, l.Plain()...) }
 
 // Read returns the faults of some steps, in their order and with the holes empty.
-func Read(in Instance, steps ...Step) (all Faults) {
+func Read(in Instance, steps ...Step) Faults { return findings(in, steps).decided() }
+
+// findings is Read with the rules that lack a value.
+func findings(in Instance, steps []Step) (all Faults) {
 	in = withCauses(in, steps)
 	for _, st := range steps {
 		if !st.Hole {
@@ -166,12 +179,12 @@ func (l Life) History(allowed Faults) (faults Faults, found bool) {
 	var search func(p place) bool
 	take := func(p place, i int, st Step) bool {
 		next, own := p.instance.Take(st)
+		own = own.decided()
 		then := p.after(i, next)
 		if st.AnyNumber {
 			then = place{p.first, p.ahead, next}
 		}
-		elsewhere := st.Action == Adoption && next.State() != l.Start.State()
-		if elsewhere || len(own.Without(allowed...)) > 0 || !search(then) {
+		if l.endsElsewhere(st, next) || len(own.Without(allowed...)) > 0 || !search(then) {
 			return false
 		}
 		faults = append(own, faults...)
@@ -193,6 +206,8 @@ func (l Life) History(allowed Faults) (faults Faults, found bool) {
 			case p.hasTaken(i), waits(p, i):
 			case !steps[i].Hole && take(p, i, steps[i]):
 				return true
+			case !steps[i].Hole && slices.ContainsFunc(withKeys(steps[i]), func(st Step) bool { return take(p, i, st) }):
+				return true
 			case steps[i].Hole && (search(p.after(i, p.instance)) || fill(p, i)):
 				return true
 			}
@@ -201,6 +216,11 @@ func (l Life) History(allowed Faults) (faults Faults, found bool) {
 	}
 	found = search(place{instance: withCauses(l.Start, steps)})
 	return faults, found
+}
+
+// endsElsewhere reports whether a history has led to another state than its adoption shows. in is the instance after st.
+func (l Life) endsElsewhere(st Step, in Instance) bool {
+	return st.Action == Adoption && in.State() != l.Start.State()
 }
 
 // fillings returns the steps that a hole may be.
@@ -213,6 +233,18 @@ func (l Life) fillings(hole Step) (steps []Step) {
 		for key := range Keys {
 			steps = append(steps, Step{Number: hole.Number, Action: action, Time: hole.Time, Key: key, Hole: true, AnyNumber: hole.AnyNumber})
 		}
+	}
+	return steps
+}
+
+// withKeys returns the steps that a step without its key may be, and nothing for any other step.
+func withKeys(st Step) (steps []Step) {
+	if st.Lacks != Key {
+		return nil
+	}
+	for key := range Keys {
+		st.Key, st.Lacks = key, ""
+		steps = append(steps, st)
 	}
 	return steps
 }

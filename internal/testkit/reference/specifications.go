@@ -9,7 +9,9 @@ type Specification struct {
 	Text, NewText string
 	// Actions has those that can follow open, each as often as it should be tried. NewActions has those that NewText adds.
 	Actions, NewActions []string
-	Start               Instance
+	// Fields has the fields that the rules read.
+	Fields []string
+	Start  Instance
 }
 
 // Rental has deadlines, a timeout, when, last.A.F, last.A.time, and a rollout. The key is the customer.
@@ -49,6 +51,7 @@ rules:
 `,
 	Actions:    []string{"lend", "lend", "return", "return", "suspend", "resume", "charge", "charge", "locate"},
 	NewActions: []string{"unblock"},
+	Fields:     []string{Key},
 	Start:      rental{state: "new"},
 }
 
@@ -57,7 +60,10 @@ type rental struct {
 	back, tracked, suspended time.Duration
 	everLent                 bool
 	customer                 int
+	lacksCustomer            bool
 	charged                  time.Duration
+	// adopted is set if the first steps are unseen, so that nobody knows whether one was a lend.
+	adopted bool
 	// merged is set during the rollout. Both ways are allowed then, same is suspended, and spaced is broken only if both forms are.
 	merged bool
 }
@@ -73,15 +79,18 @@ func (r rental) Take(st Step) (Instance, Faults) {
 	case Rollout:
 		r.merged = true
 	case "open":
-		r.state = c.move(r.state, "idle", "new")
+		r.state, r.adopted = c.move(r.state, "idle", "new"), st.Hole
 	case "lend":
 		r.state = c.move(r.state, "lent", "idle")
-		r.everLent, r.customer = true, st.Key
+		r.everLent, r.customer, r.lacksCustomer = true, st.Key, st.Lacks == Key
 		c.open(&r.back, 3*time.Hour)
 		c.open(&r.tracked, 90*time.Minute)
 	case "return":
 		r.state = c.move(r.state, "idle", "lent")
-		c.require("same", r.merged || !r.everLent || st.Key == r.customer)
+		readsKeys := !r.merged && (r.everLent || r.adopted)
+		if readsKeys && c.canCheck("same", r.lacksCustomer || st.Lacks == Key) {
+			c.require("same", !r.everLent || st.Key == r.customer)
+		}
 		r.back, r.tracked = 0, 0
 	case "suspend":
 		r.state = c.move(r.state, "suspended", "idle")
@@ -127,6 +136,7 @@ transitions:
   - {action: withdraw, in: [active, frozen]}
 ` + walletRules,
 	Actions: []string{"deposit", "deposit", "withdraw", "withdraw", "freeze", "thaw"},
+	Fields:  []string{Amount, Balance},
 	Start:   wallet{state: "new"},
 }
 
@@ -138,7 +148,8 @@ const walletRules = `rules:
 type wallet struct {
 	state   string
 	balance int
-	known   bool
+	// hasBalance is set if a step has had a balance. That of a hole is unseen, and a malformed one is lacking.
+	hasBalance, unseen, lacking bool
 	// newWay is set from the beginning of the rollout on, and oldWayEnded from its end.
 	newWay, oldWayEnded bool
 }
@@ -147,7 +158,6 @@ func (w wallet) State() string { return w.state }
 
 func (w wallet) Take(st Step) (Instance, Faults) {
 	c := check{Step: st}
-	checked := w.known && !st.Hole
 	switch st.Action {
 	case Rollout:
 		w.newWay = true
@@ -155,21 +165,37 @@ func (w wallet) Take(st Step) (Instance, Faults) {
 		w.oldWayEnded = true
 	case "open":
 		w.state = c.move(w.state, "active", "new")
-		w.balance, w.known = st.Balance, !st.Hole
+		w = w.withBalanceOf(st)
 	case "freeze":
 		w.state = c.move(w.state, "frozen", "active")
 	case "thaw":
 		w.state = c.move(w.state, "active", "frozen")
 	case "deposit":
 		c.move(w.state, "", activeOrFrozenIf(!w.oldWayEnded)...)
-		c.require("adds", !checked || st.Balance == w.balance+st.Amount)
-		w.balance, w.known = st.Balance, !st.Hole
+		w.checkBalance(&c, "adds", w.balance+st.Amount)
+		w = w.withBalanceOf(st)
 	case "withdraw":
 		c.move(w.state, "", activeOrFrozenIf(w.newWay)...)
-		c.require("subtracts", !checked || st.Balance == w.balance-st.Amount)
-		w.balance, w.known = st.Balance, !st.Hole
+		w.checkBalance(&c, "subtracts", w.balance-st.Amount)
+		w = w.withBalanceOf(st)
 	}
 	return w, c.faults
+}
+
+func (w wallet) checkBalance(c *check, rule string, want int) {
+	lacksValue := w.lacking || c.Lacks == Balance || c.Lacks == Amount
+	if w.hasBalance && !c.Hole && c.canCheck(rule, lacksValue) {
+		c.require(rule, w.unseen || c.Balance == want)
+	}
+}
+
+// withBalanceOf returns the wallet after a step that should have a balance. No rule reads the balance of open, so open may have none.
+// Any other step has changed the balance, even if its report does not say how.
+func (w wallet) withBalanceOf(st Step) wallet {
+	if st.Lacks != Balance || st.Malformed || st.Action != "open" {
+		w.balance, w.hasBalance, w.unseen, w.lacking = st.Balance, true, st.Hole, st.Lacks == Balance
+	}
+	return w
 }
 
 func activeOrFrozenIf(frozen bool) []string {
@@ -196,6 +222,7 @@ rules:
   - {name: credit, action: book, when: data.key == "0", require: 'sum(book, data.key == "0" ? data.amount : -data.amount) + data.amount <= 10'}
 `,
 	Actions: []string{"load", "spend", "book", "book", "block", "unblock"},
+	Fields:  []string{Key, Amount},
 	Start:   card{state: "new"},
 }
 
@@ -204,6 +231,8 @@ type card struct {
 	left, debt int
 	// After a hole, left may be higher or lower than it seems, and debt may be lower.
 	mayBeMore, mayBeLess, mayBeRepaid bool
+	// A sum that lacks a value stays unknown.
+	lacksLeft, lacksDebt bool
 }
 
 func (k card) State() string { return k.state }
@@ -221,17 +250,26 @@ func (k card) Take(st Step) (Instance, Faults) {
 		k.state = c.move(k.state, "active", "active", "blocked")
 		k.left += st.Amount
 		k.mayBeMore = k.mayBeMore || st.Hole
-		c.require("ceiling", k.left <= 9 || k.mayBeLess)
+		k.lacksLeft = k.lacksLeft || st.Lacks == Amount
+		if c.canCheck("ceiling", k.lacksLeft) {
+			c.require("ceiling", k.left <= 9 || k.mayBeLess)
+		}
 	case "spend":
 		c.move(k.state, "", "active")
 		k.left -= st.Amount
 		k.mayBeLess = k.mayBeLess || st.Hole
-		c.require("covered", k.left >= 0 || k.mayBeMore)
+		k.lacksLeft = k.lacksLeft || st.Lacks == Amount
+		if c.canCheck("covered", k.lacksLeft) {
+			c.require("covered", k.left >= 0 || k.mayBeMore)
+		}
 	case "book":
 		c.move(k.state, "", "active", "blocked")
-		if st.Key == 0 {
+		k.lacksDebt = k.lacksDebt || st.Lacks == Amount || st.Lacks == Key
+		if st.Key == 0 || st.Lacks == Key {
 			k.debt += st.Amount
-			c.require("credit", k.debt <= 10 || k.mayBeRepaid)
+			if c.canCheck("credit", k.lacksDebt) {
+				c.require("credit", k.debt <= 10 || k.mayBeRepaid)
+			}
 		} else {
 			k.debt -= st.Amount
 			k.mayBeRepaid = k.mayBeRepaid || st.Hole
@@ -257,8 +295,12 @@ rules:
   - {name: empty, action: close, for_every: [key], require: count.release >= count.reserve}
 `,
 	Actions: []string{"reserve", "reserve", "release", "release", "close", "reopen"},
+	Fields:  []string{Key},
 	Start:   show{state: "new"},
 }
+
+// showRules all read reserve and release, so each of these steps must have its key.
+var showRules = []string{"free", "taken", "released", "empty"}
 
 type show struct {
 	state    string
@@ -283,11 +325,20 @@ func (s show) Take(st Step) (Instance, Faults) {
 		c.require("empty", max(s.held[0], s.held[1]) <= 0)
 	case "reserve":
 		c.move(s.state, "", "selling")
+		if st.Lacks == Key {
+			c.leaveUnchecked(showRules...)
+			break
+		}
 		c.require("free", s.held[st.Key] <= 0)
 		s.held[st.Key]++
 		c.open(&s.released[st.Key], 3*time.Hour)
 	case "release":
 		c.move(s.state, "", "selling", "closed")
+		if st.Lacks == Key {
+			c.leaveUnchecked(showRules...)
+			s.released = [Keys]time.Duration{} // the step may have met any of them
+			break
+		}
 		c.require("taken", s.held[st.Key] > 0)
 		s.held[st.Key]--
 		s.released[st.Key] = 0
