@@ -66,6 +66,8 @@ var settings = []setting{
 	{name: "quiet-holes", lives: 12, steps: 4, scenesApart: 3, scenes: []scene{quietHole}},
 	{name: "flawed", lives: 12, steps: 12, scenesApart: 6, scenes: scenesOfFaults, flawed: true, versions: true},
 	{name: "flawed-holes", lives: 8, steps: 12, scenesApart: 6, scenes: scenesOfHoles, flawed: true, versions: true},
+	{name: "flawed-adopted", lives: 8, steps: 20, scenesApart: 6, scenes: scenesOfFaults, flawed: true, versions: true, opening: adopt},
+	{name: "flawed-adopted-holes", lives: 4, steps: 20, scenesApart: 6, scenes: scenesOfHoles, flawed: true, versions: true, opening: adopt},
 }
 
 // The places of a provable fault.
