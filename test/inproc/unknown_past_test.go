@@ -137,6 +137,19 @@ func TestAnAdoptionIsToldOnce(t *testing.T) {
 		u.sendAt("a", "install", begun.Add(time.Millisecond))
 		u.lists("")
 	})
+	atTheUtility(t, "also if its rule lacks a field later", func(u utility) {
+		u.send("a", "read used=5 reading=70; read used=5")
+		u.lists("adoption open, rule_unchecked open")
+	})
+	atTheUtility(t, "also if its rule was possibly broken first", func(u utility) {
+		u.specify(meters + "  - {name: reading-first, action: bill, require: count.read > count.bill}\n")
+		u.must(u.MigrateInstances(u.t.Context(), "meter"))
+		u.snapshot("a")
+		u.send("a", "bill")
+		u.lists("lacks_step open, rule_unchecked open")
+		u.send("a", "read; read; bill")
+		u.entry(triage.Adoption)
+	})
 	atTheUtility(t, "and ends with its only instance", func(u utility) {
 		u.send("a", "bill month=jan; remove")
 		u.lists("adoption fixed")

@@ -72,9 +72,9 @@ func (sv *SpecVersionState) UncheckedReasonsOf(in *Instance) UncheckedReasons {
 	if anyUnchecked && sv.IsFinal(in.State) && !in.HasSurelyStayed(MaxReplayed) {
 		reasons.UncheckedRules, impossible = sv.uncheckedAtTheEnd(in)
 	}
-	if elsewhere := in.Rules.GetListedElsewhere(); reasons.UncheckedRules&elsewhere != 0 {
+	if reasons.UncheckedRules != 0 {
 		reasons.Flags |= FlagIf(in.Rules.ListedAsAdoption, UncheckedAdoption) | FlagIf(in.Rules.ListedAsUnseen, UncheckedUnseen)
-		reasons.UncheckedRules &^= elsewhere
+		reasons.UncheckedRules &^= in.Rules.ListedElsewhere
 	}
 	reasons.Flags |= FlagIf(impossible, UncheckedTime)
 	for _, deadline := range in.Rules.GetDeadlines() {

@@ -19,38 +19,47 @@ type InstanceOrigin struct {
 	Adopted, HasMeta bool
 }
 
-// ListOnce sets Finding.ListedAs in the unchecked findings of res, and records in the rule state which rules have only such findings. If a
-// rule gets its first finding without ListedAs, it is taken out of res.WasUnchecked, so that this finding is reported.
+// ListOnce sets Finding.ListedAs in the unchecked findings of res, and records in the rule state under which entries the instance is
+// listed. A rule that has had only findings with ListedAs is taken out of res.WasUnchecked if its new finding belongs to an entry that
+// lacks the instance, so that this finding is reported.
 func (s *Set) ListOnce(res *Result, origin InstanceOrigin) {
-	var underRule, elsewhere uint64
+	state := res.State
+	var unchecked, underRule, firstOfEntry uint64
 	for _, f := range res.Findings {
 		i := s.Index(f.Rule)
 		if f.Kind != Unchecked || i < 0 {
 			continue
 		}
+		r := s.rules[i]
 		f.ListedAs = origin.entryFor(f)
-		if slices.ContainsFunc(res.Suspicions, s.rules[i].isSuspected) {
+		if slices.ContainsFunc(res.Suspicions, r.isSuspected) {
 			f.ListedAs = ledger.AsPossible
 		}
-		if f.ListedAs == "" {
-			underRule |= s.rules[i].bit()
-			continue
+		switch {
+		case f.ListedAs == "":
+			underRule |= r.bit()
+			firstOfEntry |= r.bit()
+		case f.ListedAs == ledger.AsAdoption && !state.ListedAsAdoption:
+			state.ListedAsAdoption = true
+			firstOfEntry |= r.bit()
+		case f.ListedAs == ledger.AsUnseen && !state.ListedAsUnseen:
+			state.ListedAsUnseen = true
+			firstOfEntry |= r.bit()
 		}
-		elsewhere |= s.rules[i].bit()
-		res.State.ListedAsAdoption = res.State.ListedAsAdoption || f.ListedAs == ledger.AsAdoption
-		res.State.ListedAsUnseen = res.State.ListedAsUnseen || f.ListedAs == ledger.AsUnseen
+		unchecked |= r.bit()
 	}
-	if underRule|elsewhere == 0 {
+	if unchecked == 0 {
 		return
 	}
-	wasElsewhere := res.State.ListedElsewhere
-	res.State.ListedElsewhere = (wasElsewhere | elsewhere&^res.WasUnchecked) &^ underRule
-	res.WasUnchecked &^= wasElsewhere & underRule
+	wasElsewhere := state.ListedElsewhere
+	state.ListedElsewhere = (wasElsewhere | unchecked&^res.WasUnchecked) &^ underRule
+	res.WasUnchecked &^= wasElsewhere & firstOfEntry
 }
 
 // Repeats reports whether the unchecked finding f is left out of the feed because the instance has had the reported finding earlier.
 func Repeats(f, earlier *typesv1.Finding) bool {
-	return f.Rule == earlier.Rule && (f.ListedAs != "" || earlier.ListedAs == "")
+	hasOwnCount := f.ListedAs == ledger.AsPossible || f.ListedAs == ledger.AsRestored
+	return f.Rule == earlier.Rule && (earlier.ListedAs == "" || earlier.ListedAs == f.ListedAs || hasOwnCount)
 }
 
 // entryFor returns the Finding.ListedAs of an unchecked finding that is no possible deviation, or "" if a report is at fault.
