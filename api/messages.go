@@ -138,6 +138,9 @@ func Report(shard uint32, r *statev1.ReportRecord) *spexv1.Report {
 // ExplainReport adds to the result of Report what only the shard can say about a step that deviates or
 // proves a run violation.
 func ExplainReport(machine *fsm.Shard, r *statev1.ReportRecord, m *spexv1.Report) {
+	if m.Possible != nil {
+		m.Possible.Explanation = machine.Finding(r).GetExplanation()
+	}
 	if r.GetFinding() != nil {
 		m.Finding = machine.Finding(r)
 		if m.Explanation = m.Finding.Explanation; m.Kind == rules.Broken {

@@ -122,7 +122,7 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 	s.Stamp = st.Stamp
 	s.Place, s.Late, s.ToldTwice = v.history.Rank(seq), st.Late(), st.HasFlag(judge.ReportedTwice)
 	if own := v.possibleDeviations.At(seq); len(own) > 0 {
-		s.possible = new(own.InWords(v.Spec.Name))
+		s.possible = new(v.possibleInWords(own, func(*possible.Deviation) uint64 { return seq }))
 	}
 	if r := st.Extra; r.GetRevisedTime() != 0 {
 		s.Revision = &typesv1.Revision{
@@ -252,7 +252,31 @@ func (v *InstanceView) ImpossibleTime() bool { return v.rules.GetImpossibleSeq()
 
 // PossibleDeviations lists the faults of the instance that another order or a missing step would explain, with their explanations.
 func (v *InstanceView) PossibleDeviations() []*typesv1.PossibleDeviation {
-	return v.possibleDeviations.InWords(v.Spec.Name)
+	return v.possibleInWords(v.possibleDeviations, possible.Newest)
+}
+
+// possibleInWords returns possible deviations of the instance as readers get them. stepOf chooses the step whose fault each explains.
+func (v *InstanceView) possibleInWords(stored possible.List, stepOf func(*possible.Deviation) uint64) (list []*typesv1.PossibleDeviation) {
+	for _, d := range stored.Named() {
+		words, seq := possible.InWords(v.Spec.Name, d), stepOf(d)
+		judgedBy, _ := v.versionSpans.At(seq, v.version, nil)
+		words.Explanation = judge.ExplainPossible(d, v.Key.ID, seq, judgedBy.Key.Version, v.versionNumbered).Explanation
+		list = append(list, words)
+	}
+	return list
+}
+
+// versionNumbered returns the instance's present or earlier version with a number, or nil if the instance does not remember it.
+func (v *InstanceView) versionNumbered(number uint64) *judge.SpecVersionState {
+	if number == v.Spec.Version {
+		return v.version
+	}
+	for _, span := range v.versionSpans {
+		if span.Spec.Key.Version == number {
+			return span.Spec
+		}
+	}
+	return nil
 }
 
 // MissingStep is a step that has happened, but that the history of its instance lacks.

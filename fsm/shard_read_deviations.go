@@ -287,10 +287,18 @@ func (s *Shard) Allowed(r *statev1.ReportRecord) bool {
 	return o.Conformance == conformance.New
 }
 
-// Finding returns the finding of a report, with its explanation added. The report must have a finding.
+// Finding returns the finding of a report, with its explanation added. The report must have a finding, or a possible deviation. For that
+// it returns the finding that the step would have if the fault were proved, whose explanation is empty if the shard has kept too little.
 func (s *Shard) Finding(r *statev1.ReportRecord) *typesv1.Finding {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
+	if d := r.GetPossible(); d != nil {
+		key := SpecKeyOf(r.GetSpec())
+		versionOf := func(number uint64) *judge.SpecVersionState {
+			return s.judge.Spec(SpecKey{Namespace: key.Namespace, Name: key.Name, Version: number})
+		}
+		return judge.ExplainPossible(d, r.GetStep().GetKey().GetId(), r.GetStep().GetSeq(), key.Version, versionOf)
+	}
 	var set *rules.Set
 	if version := s.judge.Spec(SpecKeyOf(r.GetSpec())); version != nil {
 		set = version.RuleSet

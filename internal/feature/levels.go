@@ -273,6 +273,8 @@ const (
 	MetAfterAll = 13
 	// AwaitedCauses: the cause for which a held step still waits counts as missing as soon as it would explain a fault.
 	AwaitedCauses = 13
+	// PossibleValues: a possible deviation keeps the findings that it would be if it were proved, and its ledger entry has a histogram.
+	PossibleValues = 13
 	// ListedOnce: an unchecked finding says whether an adoption, other unseen steps or a possible deviation already stand for it in the
 	// list of deviations. A field that the step lacks is blamed before the unknown past.
 	ListedOnce = 13

@@ -131,6 +131,7 @@
 //
 //   - The names lie in the message Possibilities, so a saved state has them, and a replay finds the later ones again. Only the differences
 //     are counted, as with findings.
+//   - A name also keeps the findings that its steps would have if the fault were proved. Readers make the same sentence from them.
 //   - Close steps have the same reason whether or not they arrive in a correct order. Otherwise one race would have two lines in the list.
 //   - The ledger counts the instances that are gone, since an index with a bucket for each set of names would have no bound.
 //   - A rule that is possibly broken also has an unchecked finding. [Judge.ListOnce] keeps that finding out of the rule's own line, and so

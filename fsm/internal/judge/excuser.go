@@ -146,7 +146,8 @@ func (x FaultExcuser) otherSenderChangedState(next *Step) bool {
 // applyCrossing stores in the instance the other states in which it may be after the step seq, because steps before that one are missing. c
 // has them, as the result of following the instance through those steps. If only missing steps make the step correct, it excuses the step.
 // The parameter plain is the transition that the step would have had without them, and names the possible deviation.
-func (x FaultExcuser) applyCrossing(seq uint64, plain model.Transition, c missingstep.Crossing) {
+// judgedBy is the version that forbids it.
+func (x FaultExcuser) applyCrossing(seq uint64, plain model.Transition, judgedBy *SpecVersionState, c missingstep.Crossing) {
 	t := x.In.History.At(seq).T
 	names := []string{t.To}
 	if x.Judge.Entry.Level >= feature.OwnNames {
@@ -155,7 +156,7 @@ func (x FaultExcuser) applyCrossing(seq uint64, plain model.Transition, c missin
 	x.In.Possible = c.After(x.In.Possible, names...)
 	x.keepOtherStates(seq)
 	if c.Explains() {
-		x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action}, possible.OfStep(plain, seq))
+		x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action}, possible.FoundBy(possible.OfStep(plain, seq), judgedBy.Key.Version))
 	}
 }
 
@@ -207,11 +208,16 @@ func (x FaultExcuser) StateUnknown() bool {
 // ExcusesDeadline excuses f, the finding of a missed deadline or of a state's timeout, if a missing step may have met that deadline. The
 // rules then forget the deadline. It reports whether it excused the finding, and is false for findings of other kinds.
 func (x FaultExcuser) ExcusesDeadline(f *typesv1.Finding) bool {
+	return x.excusesDeadlineOf(x.Version, f)
+}
+
+// excusesDeadlineOf is ExcusesDeadline for a finding that the given version has made, perhaps before a migration.
+func (x FaultExcuser) excusesDeadlineOf(version *SpecVersionState, f *typesv1.Finding) bool {
 	if len(x.In.Missing) == 0 || !x.mayHaveMetDeadline(f) {
 		return false
 	}
 	x.dropDeadline(f)
-	x.excuse(f, possible.OfFinding(f))
+	x.excuse(f, possible.FoundBy(possible.OfFinding(f), version.Key.Version))
 	return true
 }
 
@@ -228,7 +234,7 @@ func (x FaultExcuser) excusesTimeout(seq uint64, due int64) bool {
 	if x.In.Rules != nil && seq == x.In.Latest() {
 		x.In.Rules.IdleDue = 0
 	}
-	x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action, Key: []string{t.To}}, possible.OfTimeout(t.To, seq))
+	x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action, Key: []string{t.To}}, x.Version.possibleTimeout(&x.In.History, seq, t.To))
 	return true
 }
 
@@ -392,9 +398,15 @@ func (x FaultExcuser) keepUnchecked(f *typesv1.Finding) {
 // addSuspectedRule gives the instance a possible deviation for the rule of the unchecked finding f, if that rule is among suspicions. These
 // are the rules that the step has broken unless a step that Spex lacks, such as a missing one or one before an adoption, explains it.
 func (x FaultExcuser) addSuspectedRule(f *typesv1.Finding, suspicions []rules.Suspicion) {
-	if i := slices.IndexFunc(suspicions, func(s rules.Suspicion) bool { return s.Rule == f.Rule }); i >= 0 {
-		x.addPossibleDeviation(&possible.Deviation{Kind: rules.Broken, Rule: f.Rule, Seqs: []uint64{f.Seq}}, suspicions[i].Reason, false)
+	i := slices.IndexFunc(suspicions, func(s rules.Suspicion) bool { return s.Rule == f.Rule })
+	if i < 0 {
+		return
 	}
+	broken := suspicions[i].Finding
+	if broken == nil {
+		broken = &typesv1.Finding{Kind: rules.Broken, Rule: f.Rule, Seq: f.Seq, Action: f.Action}
+	}
+	x.addPossibleDeviation(possible.OfFinding(broken), suspicions[i].Reason, false)
 }
 
 // addPossibleDeviation gives the instance the possible deviation d, with the reason why it is not proved, and counts and reports it unless
@@ -404,7 +416,7 @@ func (x FaultExcuser) addPossibleDeviation(d *possible.Deviation, reason string,
 	in, before := x.In, x.In.PossibleDeviations()
 	if x.Judge.Entry.Level >= feature.Possible {
 		d.Reason = reason
-		in.EditPossible().Deviations = before.With(d)
+		in.EditPossible().Deviations = before.With(x.Judge.possibleToStore(x.Version, d))
 	}
 	if excuses {
 		in.EditPossible().Excused = true

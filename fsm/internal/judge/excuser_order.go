@@ -65,7 +65,7 @@ func (x FaultExcuser) leavesTimeoutUndecided(seq uint64) bool {
 	if x.In.Rules != nil {
 		x.In.Rules.IdleDue = 0
 	}
-	x.addUndecidedDeviation(possible.OfTimeout(x.In.History.At(seq).T.To, seq))
+	x.addUndecidedDeviation(x.Version.possibleTimeout(&x.In.History, seq, x.In.History.At(seq).T.To))
 	return true
 }
 
@@ -163,7 +163,7 @@ func (x FaultExcuser) excusesDeadlineBySkew(f *typesv1.Finding) bool {
 func (x FaultExcuser) excusesTimeoutBySkew(req *StepRequest, due int64) bool {
 	inTime := x.mayBeInTime(&Step{StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence}, x.In.Latest(), due)
 	if inTime {
-		x.addSkewDeviation(possible.OfTimeout(x.In.State, x.In.Latest()))
+		x.addSkewDeviation(x.Version.possibleTimeout(&x.In.History, x.In.Latest(), x.In.State))
 	}
 	return inTime
 }

@@ -32,7 +32,8 @@ func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep)
 	since, reached := m.From, false
 	for _, seq := range h.UpTo(in.Latest(), h.Len()) {
 		if seq > 1 {
-			c := x.withVersionOfStep(w.versions, seq).crossMissingSteps(seq, h.At(seq), since)
+			then := x.withVersionOfStep(w.versions, seq)
+			c := then.crossMissingSteps(seq, h.At(seq), since)
 			adjoins := m.Until >= since && slices.Contains(x.missingStepsBefore(seq, h.At(seq)), m)
 			reached = adjoins || reached && len(in.Possible.GetStates()) > 0
 			if !x.transitionMayDeviate(seq) || !reached && in.Missing.AnyMerged() {
@@ -41,7 +42,7 @@ func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep)
 			if c.Explains() {
 				x.withdrawStep(w, seq)
 			}
-			x.applyCrossing(seq, *h.At(seq).T, c)
+			x.applyCrossing(seq, *h.At(seq).T, then.Version, c)
 			x.withdrawBroken(w, seq, m)
 		}
 		since = x.EarliestTimeAfter(seq)
@@ -96,7 +97,7 @@ func (x FaultExcuser) withdrawBroken(w *findingWithdrawal, seq uint64, m *statev
 		st := *h.At(seq)
 		st.Findings = FindingsOf(slices.DeleteFunc(slices.Clone(st.Findings.List()), func(o *typesv1.Finding) bool { return o == f }))
 		h.Set(seq, st)
-		x.excuse(f, possible.OfFinding(f))
+		x.excuse(f, possible.FoundBy(possible.OfFinding(f), w.versionOf(f).Key.Version))
 	}
 }
 
@@ -165,7 +166,7 @@ func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
 		for _, f := range findings {
 			if exact.mayHaveMetDeadline(f) {
 				in.KeepFinding(w.takeBackFinding(f, false))
-				x.ExcusesDeadline(f)
+				x.excusesDeadlineOf(w.versionOf(f), f)
 			}
 		}
 	}
@@ -245,12 +246,16 @@ func (x FaultExcuser) withdrawForgotten(w *findingWithdrawal, m *statev1.Missing
 	if !x.AnyForgotten(m) {
 		return
 	}
-	excuseFindings := func(k ledger.Key, name *possible.Deviation) []*statev1.Charge {
+	excuseFindings := func(k ledger.Key) []*statev1.Charge {
 		id := x.deviationID(k)
 		if !x.allForgotten(impact.Find(in.Deviations, id), m) {
 			return nil
 		}
-		name.Seqs = []uint64{impact.Find(in.Deviations, id).Charges[0].Seq}
+		first := impact.Find(in.Deviations, id).Charges[0].Seq
+		name := possible.OfFinding(&typesv1.Finding{Kind: k.Kind, Rule: k.Rule, Seq: first}) // its values have left with the step
+		if k.Kind == ledger.Step {
+			name = possible.FoundBy(possible.OfStep(k.Transition, first), w.versionThatCounts(k.Transition, first).Version)
+		}
 		x.excuse(&typesv1.Finding{}, name)
 		in.Deviations = impact.Unfold(in.Deviations, id, maxForgotten)
 		return impact.Find(in.Deviations, id).Charges
@@ -260,7 +265,7 @@ func (x FaultExcuser) withdrawForgotten(w *findingWithdrawal, m *statev1.Missing
 		if x.hasActiveFinding(rules.Broken, rule) || !x.explainsFinding(x.Version, f, h.First, m) {
 			continue
 		}
-		for _, c := range excuseFindings(ledger.Key{Kind: ledger.Broken, Rule: rule}, possible.OfFinding(f)) {
+		for _, c := range excuseFindings(ledger.Key{Kind: ledger.Broken, Rule: rule}) {
 			f.Seq = c.Seq
 			w.takeBackFinding(f, false)
 		}
@@ -270,7 +275,7 @@ func (x FaultExcuser) withdrawForgotten(w *findingWithdrawal, m *statev1.Missing
 		versions = VersionSpans{{Spec: x.Version, lastSeq: math.MaxUint64}}
 	}
 	for _, t := range x.withoutMergedEntries().explainedTransitions(versions) {
-		all := excuseFindings(ledger.Key{Kind: ledger.Step, Transition: t}, possible.OfStep(t, 0))
+		all := excuseFindings(ledger.Key{Kind: ledger.Step, Transition: t})
 		for _, c := range all {
 			w.takeBackForgotten(t, c, cmp.Or(c.Seq, all[0].Seq)) // a finding without a seq follows the first finding
 		}

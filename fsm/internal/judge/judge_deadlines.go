@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -195,10 +196,7 @@ func (j *Judge) countTimeout(key machine.Key, in *Instance, seq uint64, at int64
 	j.ActivityOf(in.Spec).Timeouts++
 	var f *typesv1.Finding // only a timeout after an adoption or a resync gets one, to say from when its time has counted
 	if st.Kind.afterGap() && j.Entry.Level >= feature.Proof {
-		f = &typesv1.Finding{
-			Kind: rules.Timeout, Seq: seq, Action: st.T.Action, Key: []string{st.T.To}, CountsFrom: st.timeoutCountsFrom(),
-			Within: durationpb.New(time.Duration(j.Spec(in.Spec).TimeSettings.Timeout)), Deadline: timestamppb.New(time.Unix(0, at)),
-		}
+		f = j.Spec(in.Spec).timeoutAfterGap(st, seq, at)
 	}
 	r := &statev1.ReportRecord{
 		Kind:       typesv1.ReportKind_REPORT_KIND_TIMEOUT,
@@ -213,6 +211,25 @@ func (j *Judge) countTimeout(key machine.Key, in *Instance, seq uint64, at int64
 	}
 	j.Report(r)
 	j.Impact.applyReport(in, r)
+}
+
+// timeoutAfterGap returns the finding that the transition timeout after st, an adoption or a resync with the sequence number seq, has
+// passed at the time at.
+func (sv *SpecVersionState) timeoutAfterGap(st *Step, seq uint64, at int64) *typesv1.Finding {
+	return &typesv1.Finding{
+		Kind: rules.Timeout, Seq: seq, Action: st.T.Action, Key: []string{st.T.To}, CountsFrom: st.timeoutCountsFrom(),
+		Within: durationpb.New(time.Duration(sv.TimeSettings.Timeout)), Deadline: timestamppb.New(time.Unix(0, at)),
+	}
+}
+
+// possibleTimeout returns the possible deviation for the transition timeout in a state, after the step seq of the history.
+func (sv *SpecVersionState) possibleTimeout(h *StepHistory, seq uint64, state string) *possible.Deviation {
+	f := &typesv1.Finding{Kind: rules.Timeout, Seq: seq}
+	if st := h.At(seq); st.Kind.afterGap() {
+		f = sv.timeoutAfterGap(st, seq, sv.TimeoutDueAfter(st))
+	}
+	f.Key = []string{state}
+	return possible.OfFinding(f)
 }
 
 // rejectsTimeout reports whether an error policy treats a timeout as an error, which is the default.

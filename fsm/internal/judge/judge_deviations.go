@@ -351,6 +351,7 @@ func (j *Judge) countPossible(key machine.Key, in *Instance, was, now possible.L
 		if possible.IsUnnamed(d) {
 			j.Ledger.Withdraw(k, 1)
 		} else {
+			j.chartPossible(k, key, earliestCountOf(in, d), -1)
 			j.Ledger.WithdrawPossible(k, key.ID)
 		}
 	}
@@ -362,20 +363,60 @@ func (j *Judge) countPossible(key machine.Key, in *Instance, was, now possible.L
 		case old == nil:
 			r := j.reportOfPossible(key, in, d, d.Seqs[0])
 			j.Report(r)
+			j.chartPossible(k, key, j.Entry.Now, 1)
 			j.Ledger.CountPossible(k, r)
 		case possible.Newest(d) > possible.Newest(old):
 			j.Ledger.RepeatPossible(k, j.reportOfPossible(key, in, d, possible.Newest(d)))
 		case possible.Newest(d) < possible.Newest(old):
 			j.Ledger.UndoRepeat(k, key.ID)
 		}
+		if old != nil && old != d && len(d.Findings) > 0 {
+			j.amendPossibleExamples(k, key, in, d)
+		}
 	}
+}
+
+// possibleToStore returns a new possible deviation that a version has found, in the form in which an instance keeps it.
+func (j *Judge) possibleToStore(version *SpecVersionState, d *possible.Deviation) *possible.Deviation {
+	if j.Entry.Level < feature.PossibleValues || j.onlyFaultsMatter() {
+		return possible.WithoutFindings(d)
+	}
+	return possible.FoundBy(d, version.Key.Version)
+}
+
+// chartPossible adds n, which is 1 or -1, to the histogram of the possible deviation k, for an instance that is about to be counted or
+// withdrawn. The instance is counted at the time at, or was counted no earlier.
+func (j *Judge) chartPossible(k ledger.Key, key machine.Key, at, n int64) {
+	if j.Entry.Level >= feature.PossibleValues {
+		j.Ledger.ChartPossible(k, key.ID, at, n)
+	}
+}
+
+// earliestCountOf returns a time before which an instance was not counted under its possible deviation d.
+func earliestCountOf(in *Instance, d *possible.Deviation) int64 {
+	if !in.History.Has(d.Seqs[0]) {
+		return in.CreatedAt
+	}
+	return in.History.At(d.Seqs[0]).Time
+}
+
+// amendPossibleExamples brings the ledger's examples of an instance up to date with its possible deviation d, whose key is k. A late step
+// may have changed the values, or have cleared the step of an example.
+func (j *Judge) amendPossibleExamples(k ledger.Key, key machine.Key, in *Instance, d *possible.Deviation) {
+	j.Ledger.AmendPossible(k, key.ID, in.Incarnation, func(seq uint64) *statev1.ReportRecord {
+		if !slices.Contains(d.Seqs, seq) {
+			seq = d.Seqs[0]
+		}
+		return j.reportOfPossible(key, in, d, seq)
+	})
 }
 
 // reportOfPossible returns the report which says that an instance has the possible deviation d at the step seq.
 func (j *Judge) reportOfPossible(key machine.Key, in *Instance, d *possible.Deviation, seq uint64) *statev1.ReportRecord {
 	r := &statev1.ReportRecord{
 		Kind: ledger.Possible, Time: j.Entry.Now, Spec: in.Spec.Proto(),
-		Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}.Proto(), State: in.State, Possible: d,
+		Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}.Proto(), State: in.State,
+		Possible: possible.WithFindingOf(d, seq),
 	}
 	if in.History.Has(seq) {
 		r.EventTime = in.History.At(seq).EventTime

@@ -62,7 +62,7 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	// Add the step to the history, which moves the instance to the step's target state.
 	seq := check.addStep(&r.Step, req.replayedSeq)
 	if hasMissing {
-		FaultExcuser{j, version, rec.Key, in}.applyCrossing(seq, t, crossed)
+		FaultExcuser{j, version, rec.Key, in}.applyCrossing(seq, t, version, crossed)
 	}
 	if req.StepKind == StepResynced && !check.omitsResync() {
 		in.EditPossible().Resynced = true

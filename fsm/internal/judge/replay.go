@@ -264,16 +264,14 @@ func (r *replayResult) netCount(what faultKey, silent bool) (n int) {
 }
 
 // nameOf returns the possible deviation under which the fault f of the replay would be listed: its transition, its rule, or the state that
-// has timed out. The caller adds the reason why the fault is not proved.
-func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
+// has timed out. version has judged the replay. The caller adds the reason why the fault is not proved.
+func (r *replayResult) nameOf(version *SpecVersionState, f faultKey) *possible.Deviation {
 	h := &r.rec.Live.History
 	switch {
 	case f.kind == ledger.Timeout && f.key == "":
-		return possible.OfTimeout(h.At(f.seq).T.To, f.seq)
-	case f.kind == ledger.Timeout:
-		return possible.OfTimeout(f.key, f.seq)
+		return version.possibleTimeout(h, f.seq, h.At(f.seq).T.To)
 	case f.kind != ledger.Step:
-		return &possible.Deviation{Kind: f.kind, Rule: f.rule, Seqs: []uint64{f.seq}}
+		return possible.OfFinding(r.findingOf(version, f))
 	}
 	seq := f.seq
 	// The step f.seq has not deviated itself, so the implied step before it is the forbidden one.
@@ -281,6 +279,24 @@ func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
 		seq = implied
 	}
 	return possible.OfStep(*h.At(seq).T, f.seq)
+}
+
+// findingOf returns the finding of a broken rule, a missed deadline or a state's timeout that is a fault of the replay. A deadline that is
+// past due may still be open, since only the timers end it.
+func (r *replayResult) findingOf(version *SpecVersionState, fault faultKey) *typesv1.Finding {
+	for _, f := range r.findings {
+		if f.faultKey == fault && !f.Withdrawn {
+			return f.Finding
+		}
+	}
+	found := &typesv1.Finding{Kind: fault.kind, Rule: fault.rule, Seq: fault.seq, Key: strings.Split(fault.key, "\x00")}
+	version.RuleSet.ExpireIf(r.rec.Live.Rules, func(_ *statev1.RuleDeadline, f *typesv1.Finding) bool {
+		if faultOf(f) == fault {
+			found = f
+		}
+		return false
+	})
+	return found
 }
 
 // A faultKey identifies a fault or a finding within one instance, so that the faults of different orders can be compared.

@@ -131,7 +131,7 @@ func (o *orderSearch) avoidedIn(r *replayResult, passed, passing int) (list []av
 	}
 	seq, reason := o.reasonForMove(passed, passing)
 	for _, f := range unmatched(o.faultsOf(r), o.faults) {
-		name := r.nameOf(f)
+		name := o.judge.possibleToStore(o.version, r.nameOf(o.version, f))
 		name.Reason = reason
 		list = append(list, avoidedFault{f, name, seq})
 	}

@@ -1,15 +1,21 @@
 package judge
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/possible"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // OutcomeAt returns what users are told about the step seq, which must still be in the history h: its outcome, without the findings of
@@ -34,6 +40,50 @@ func (sv *SpecVersionState) AddFindings(o *Outcome, st *Step, id string, spans V
 	if o.Findings = FindingsOf(list); st.Broken() {
 		o.Conformance = conformance.Of(conformance.Facts{Proven: true})
 	}
+}
+
+// ExplainPossible returns the finding that the step seq of the instance id would have if its possible deviation d were proved, with the
+// sentence of a proved one. It has no sentence if too little was kept. versionOf returns a version by its number, or nil if that is
+// retired. judgedBy is the number to use if d keeps no finding for the step.
+func ExplainPossible(d *possible.Deviation, id string, seq, judgedBy uint64, versionOf func(uint64) *SpecVersionState) *typesv1.Finding {
+	f := possible.FindingAt(d, seq)
+	version := versionOf(cmp.Or(f.GetSpecVersion(), judgedBy))
+	switch {
+	case d.GetKind() == ledger.Step:
+		return &typesv1.Finding{Kind: ledger.Step, Seq: seq, Explanation: version.explainForbidden(machine.TransitionOf(d.Transition), f != nil)}
+	case f == nil:
+		return &typesv1.Finding{Kind: d.GetKind(), Rule: d.GetRule(), Seq: seq}
+	case version == nil:
+		return (*rules.Set)(nil).Explain(f, id)
+	}
+	return version.RuleSet.Explain(f, id)
+}
+
+// explainForbidden returns the sentence that says why the version forbids the transition t, for a step that has no judgement. judged is
+// set if this version is known to have judged the step. Otherwise the result is "" unless the transition alone is forbidden. sv may be nil.
+func (sv *SpecVersionState) explainForbidden(t model.Transition, judged bool) string {
+	if sv == nil || sv.Definition == nil || sv.Retired {
+		return explainRetired(t)
+	}
+	table := sv.Table()
+	_, reason := table.Find(t)
+	ownNames := !lookup.Judges(sv.Definition) && !(table.HasState(t.From) && table.HasState(t.To))
+	switch {
+	case t.Action == spec.Missed:
+		return table.Explain(t, model.ReasonMissedStep)
+	case t.Action == spec.Unknown:
+		return table.Explain(t, model.ReasonNoTransition)
+	case reason != "" && !ownNames:
+		return table.Explain(t, reason)
+	case judged:
+		return sv.explainReason(t, model.ReasonRunViolation)
+	}
+	return ""
+}
+
+// explainRetired returns the sentence for a deviating transition of a version that is retired.
+func explainRetired(t model.Transition) string {
+	return fmt.Sprintf("%s deviated from a version of the specification that is retired.", t)
 }
 
 // ConformanceOf returns the worst conformance of the steps of an instance.
@@ -132,7 +182,7 @@ func (sv *SpecVersionState) WithExplanation(t model.Transition, judgement *types
 	}
 	if sv == nil || sv.Definition == nil || sv.Retired {
 		judgement = proto.CloneOf(judgement)
-		judgement.Explanation = fmt.Sprintf("%s deviated from a version of the specification that is retired.", t)
+		judgement.Explanation = explainRetired(t)
 		return judgement
 	}
 	cache, key := sv.explanations, judgementTextKey{t, judgement}

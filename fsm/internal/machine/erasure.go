@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/internal/sys/sorted"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // An erasure removes instances and every mention of them. It goes to the catalog first, which keeps it until every shard has applied it. So
@@ -95,8 +96,8 @@ func (e IdentifierEraser) EraseInReports(log interface {
 		}
 		r.Step.Key.Id = ErasedID
 		EraseValues(r)
-		if r.Finding.GetRule() != "" {
-			r.Finding.MissingCauses = nil
+		for _, f := range ruleFindingsOf(r) {
+			f.MissingCauses = nil
 		}
 		if r.Lost != nil {
 			r.Lost.RequestId = ""
@@ -145,8 +146,7 @@ func (e IdentifierEraser) IsQuotedIn(explanation string) bool {
 // steps.
 func EraseValues(r *statev1.ReportRecord) {
 	r.Data = ""
-	// Only the finding of a rule quotes values. That of a timeout has a key too, but this is the name of a state, and stays.
-	if f := r.Finding; f.GetRule() != "" {
+	for _, f := range ruleFindingsOf(r) {
 		f.Key, f.Values, f.FailedKeys = nil, nil, nil
 		if f.Text != "" {
 			f.Text = ErasedID
@@ -154,9 +154,23 @@ func EraseValues(r *statev1.ReportRecord) {
 	}
 }
 
+// ruleFindingsOf returns the findings of rules that a report has, or that its possible deviation keeps. Only these quote values. The
+// finding of a timeout has a key too, but that is the name of a state.
+func ruleFindingsOf(r *statev1.ReportRecord) []*typesv1.Finding {
+	switch {
+	case r.GetFinding().GetRule() != "":
+		return []*typesv1.Finding{r.Finding}
+	case r.GetPossible().GetRule() != "":
+		return r.Possible.Findings
+	}
+	return nil
+}
+
 // HasValues reports whether the report of a finding still quotes values from an instance's metadata or from the data of its steps, which an
 // erasure would have to remove (EraseValues).
 func HasValues(r *statev1.ReportRecord) bool {
-	f := r.GetFinding()
-	return r.GetData() != "" || f.GetRule() != "" && (len(f.Key)+len(f.Values)+len(f.FailedKeys) > 0 || f.Text != "" && f.Text != ErasedID)
+	quotes := func(f *typesv1.Finding) bool {
+		return len(f.Key)+len(f.Values)+len(f.FailedKeys) > 0 || f.Text != "" && f.Text != ErasedID
+	}
+	return r.GetData() != "" || slices.ContainsFunc(ruleFindingsOf(r), quotes)
 }

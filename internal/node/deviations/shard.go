@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rollout"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/model"
@@ -84,7 +85,7 @@ func (r reader) read(catalog *fsm.Catalog, most int, now time.Time) *spexv1.List
 	}
 	byAge := now.Add(-catalog.Settings().WithDefaults().SettleTime).UnixNano()
 	settled := func(spec string) int64 { return min(byAge, r.outboxes.Until(spec)) }
-	resp.BlindSpots = append(resp.BlindSpots, triage.PossibleParts(possible, settled, most)...)
+	resp.BlindSpots = append(resp.BlindSpots, triage.PossibleParts(possible, settled, most, req.GetPeriods(), r.explainPossible)...)
 	resp.Accounts = accounts.Sorted()
 	r.addParts(catalog, resp, r.withExamples(listed), most)
 	r.countSteps(catalog, resp, now)
@@ -259,9 +260,17 @@ func (r reader) explain(report *statev1.ReportRecord) string {
 		f := r.shard.Finding(report)
 		return cmp.Or(f.GetCauseAndCure(), f.GetExplanation())
 	case report.GetKind() == ledger.Timeout:
-		return fmt.Sprintf("%q took no further step in time after step %d.", report.GetStep().GetKey().GetId(), report.GetStep().GetSeq())
+		return rules.ExplainTransitionTimeout(report.GetStep().GetKey().GetId(), report.GetStep().GetSeq())
 	}
 	return report.GetJudgement().GetExplanation()
+}
+
+// explainPossible returns the sentence for an example of a possible deviation, or "" if there is none or the request needs none.
+func (r reader) explainPossible(example *statev1.ReportRecord) string {
+	if r.outline || example.GetPossible() == nil {
+		return ""
+	}
+	return r.shard.Finding(example).GetExplanation()
 }
 
 // happened returns the event time of a report, or the deadline that was missed. Any other report with a deadline has neither: its

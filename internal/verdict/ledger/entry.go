@@ -106,7 +106,8 @@ type Entry struct {
 	First *statev1.ReportRecord
 	// Recent has the newest findings, and the newest withdrawals of findings that are not among them; the newest first.
 	Recent []*statev1.ReportRecord
-	// Course is the histogram of the findings over time. For an Outcome, it has the times that RecordUnattributed was given.
+	// Course is the histogram of the findings over time. For an Outcome, it has the times that RecordUnattributed was given. For a
+	// possible deviation, read PossibleCourse.
 	Course Course
 	// Detail is what a source has said about the newest record of an Outcome. For the rule of a retired version, it has the names of
 	// all rules of that version, with a line break between them.

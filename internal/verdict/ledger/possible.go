@@ -2,6 +2,9 @@ package ledger
 
 import (
 	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -77,9 +80,79 @@ func (l Ledger) WithdrawPossible(k Key, id string) {
 	e.Withdrawn++
 	e.forgetExample(id)
 	if e.First.GetStep().GetKey().GetId() == id { // the time and the reason may still stand for others
-		e.First = &statev1.ReportRecord{Time: e.First.Time, Spec: e.First.Spec, Possible: e.First.Possible}
+		e.First = &statev1.ReportRecord{Time: e.First.Time, Spec: e.First.Spec, Possible: proto.CloneOf(e.First.Possible)}
+		e.First.Possible.Findings = nil // no erasure would find them without their instance
 	}
 	l.store(e)
+}
+
+// AmendPossible renews what the examples of one instance say about its possible deviation k. present returns the report that is now true
+// for an example of the step seq. The examples keep their times.
+func (l Ledger) AmendPossible(k Key, id string, incarnation uint64, present func(seq uint64) *statev1.ReportRecord) {
+	isOwn := func(r *statev1.ReportRecord) bool {
+		return r.GetStep().GetKey().GetId() == id && r.GetStep().GetIncarnation() == incarnation
+	}
+	amended := func(old *statev1.ReportRecord) *statev1.ReportRecord {
+		if !isOwn(old) {
+			return old
+		}
+		r := present(old.Step.Seq)
+		return &statev1.ReportRecord{
+			Time: old.Time, Spec: old.Spec, Step: r.Step, EventTime: r.EventTime, Possible: r.Possible, Revisable: old.Revisable,
+		}
+	}
+	e := l.editPossible(k)
+	if !isOwn(e.First) && !slices.ContainsFunc(e.Recent, isOwn) {
+		return
+	}
+	e.First, e.Recent = amended(e.First), slices.Clone(e.Recent)
+	for i, r := range e.Recent {
+		e.Recent[i] = amended(r)
+	}
+	l.store(e)
+}
+
+// ChartPossible adds n to the histogram of the possible deviation k: 1 just before CountPossible counts the instance id at the time at, or
+// -1 just before WithdrawPossible takes it back. For that, at is a time before which the instance was not counted. The time of its
+// example, if the entry has one, is more exact.
+func (l Ledger) ChartPossible(k Key, id string, at, n int64) {
+	e := l.editPossible(k)
+	for _, r := range append([]*statev1.ReportRecord{e.First}, e.Recent...) {
+		if n < 0 && r.GetRevisable() && r.GetStep().GetKey().GetId() == id {
+			at = max(at, r.Time)
+		}
+	}
+	e.Course = e.PossibleCourse().Plus(Course{now: periodCount{minuteOf(at), n}})
+	l.store(e)
+}
+
+// PossibleCourse returns the histogram of the instances of a possible deviation, by when they were counted. Those that were counted
+// without a histogram, below feature.PossibleValues, have the time of their example, or else that of the first instance.
+func (e *Entry) PossibleCourse() Course {
+	course, lacking := e.Course, int64(e.Count-e.Withdrawn)
+	for _, p := range course.periods() {
+		lacking -= p.count
+	}
+	for _, r := range e.Recent {
+		if lacking > 0 && r.GetRevisable() {
+			course.Add(r.Time)
+			lacking--
+		}
+	}
+	if lacking <= 0 {
+		return course
+	}
+	return course.Plus(Course{now: periodCount{minuteOf(e.First.GetTime()), lacking}})
+}
+
+// FirstPossible returns when the first instance that still has a possible deviation was counted, in Unix nanoseconds, or 0. If the very
+// first is withdrawn, the result is only as exact as the histogram.
+func (e *Entry) FirstPossible() int64 {
+	first, periods := e.First.GetTime(), e.PossibleCourse().periods()
+	if e.First.GetStep() != nil || len(periods) == 0 || periods[0].count < 0 {
+		return first
+	}
+	return max(first, periods[0].minute*int64(time.Minute))
 }
 
 func (e *Entry) forgetExample(id string) {

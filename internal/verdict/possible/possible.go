@@ -46,25 +46,25 @@ type Deviation = typesv1.PossibleDeviation
 
 // OfStep returns the possible deviation for a forbidden transition at the step seq. The caller sets the reason.
 func OfStep(t model.Transition, seq uint64) *Deviation {
-	return &Deviation{Kind: ledger.Step, Transition: &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}, Seqs: []uint64{seq}}
+	d := OfFinding(&typesv1.Finding{Kind: ledger.Step, Seq: seq})
+	d.Transition = &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
+	return d
 }
 
-// OfTimeout returns the possible deviation for too long a stay in the state after the step seq. The caller sets the reason.
-func OfTimeout(state string, seq uint64) *Deviation {
-	return &Deviation{Kind: ledger.Timeout, Transition: &typesv1.Transition{From: state}, Seqs: []uint64{seq}}
-}
-
-// OfFinding returns the possible deviation for a broken rule, a missed deadline or the timeout of a state.
+// OfFinding returns the possible deviation for a broken rule, a missed deadline or a timeout. The caller sets the reason.
 func OfFinding(f *typesv1.Finding) *Deviation {
+	d := &Deviation{Kind: f.GetKind(), Rule: f.GetRule(), Seqs: []uint64{f.GetSeq()}, Findings: []*typesv1.Finding{f}}
 	if f.GetKind() == ledger.Timeout {
-		return OfTimeout(f.GetKey()[0], f.GetSeq())
+		d.Transition = &typesv1.Transition{From: f.GetKey()[0]}
 	}
-	return &Deviation{Kind: f.GetKind(), Rule: f.GetRule(), Seqs: []uint64{f.GetSeq()}}
+	return d
 }
 
 // OnlyAt returns a copy of a possible deviation that lists only the step seq.
 func OnlyAt(d *Deviation, seq uint64) *Deviation {
-	return &Deviation{Kind: d.Kind, Transition: d.Transition, Rule: d.Rule, Reason: d.Reason, Seqs: []uint64{seq}}
+	d = WithFindingOf(d, seq)
+	d.Seqs = []uint64{seq}
+	return d
 }
 
 // Unnamed returns the legacy form of a possible deviation, as the levels below feature.Possible have counted it. It names no fault, and
@@ -151,8 +151,8 @@ func withoutName(d *Deviation) *Deviation {
 	return &Deviation{Reason: d.GetReason(), Seqs: d.GetSeqs()}
 }
 
-// With returns the list with d added. If an element has the same ledger key, that element only gets the steps of d. Beyond MaxNames, d
-// loses its name.
+// With returns the list with d added. If an element has the same ledger key, that element only gets the steps and findings of d. Beyond
+// MaxNames, d loses its name and its findings.
 func (l List) With(d *Deviation) List {
 	full := len(l) >= MaxNames && !IsUnnamed(d)
 	if full && !l.Has(d) {
@@ -167,7 +167,8 @@ func (l List) With(d *Deviation) List {
 		seqs = slices.Delete(seqs, 1, 1+len(seqs)-maxSteps)
 	}
 	l = slices.Clone(l)
-	l[i] = &Deviation{Kind: l[i].Kind, Transition: l[i].Transition, Rule: l[i].Rule, Reason: l[i].Reason, Seqs: seqs}
+	l[i] = withFindings(l[i], mergeFindings(l[i], d, seqs))
+	l[i].Seqs = seqs
 	return l
 }
 

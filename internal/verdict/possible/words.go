@@ -40,7 +40,7 @@ var orderWords = map[string]struct{ why, remedy string }{
 // InWords returns a copy of a possible deviation of a specification, with the fields for people that are not stored: its id, title,
 // explanation and remedy. d must not have the legacy form of Unnamed.
 func InWords(spec string, d *Deviation) *Deviation {
-	d = proto.CloneOf(d)
+	d = proto.CloneOf(WithoutFindings(d))
 	key := KeyOf("", spec, d)
 	d.Id, d.Title = key.ID(), title(d, key)
 	if words, ofOrder := orderWords[d.Reason]; ofOrder {
@@ -60,15 +60,6 @@ func InWords(spec string, d *Deviation) *Deviation {
 		d.Remedy = fmt.Sprintf("To decide it, %s.", cure)
 	}
 	return d
-}
-
-// InWords returns copies of the possible deviations with their ids, titles, explanations and remedies. It leaves out the legacy elements
-// that Unnamed makes.
-func (l List) InWords(spec string) (list []*Deviation) {
-	for _, d := range l.Named() {
-		list = append(list, InWords(spec, d))
-	}
-	return list
 }
 
 // Sentence says what may deviate, and why that is not proved. d must be a result of InWords.

@@ -74,11 +74,7 @@ func (c *stepCheck) requireEvery(r *rule) *unknownReason {
 		if broken == nil {
 			broken = c.addBrokenFinding(r, prefix, m)
 		}
-		if len(broken.FailedKeys) < maxFailedKeys {
-			broken.FailedKeys = append(broken.FailedKeys, &typesv1.FailedKey{Values: shortKey(key[len(prefix):])})
-		} else {
-			broken.MoreFailedKeys++
-		}
+		addFailedKey(broken, shortKey(key[len(prefix):]))
 	}
 	if broken != nil {
 		return nil
@@ -90,6 +86,15 @@ func (c *stepCheck) requireEvery(r *rule) *unknownReason {
 		c.passed |= r.bit()
 	}
 	return why
+}
+
+// addFailedKey adds one more key that fails to the finding of a rule with for_every. values has the key's values of those fields.
+func addFailedKey(f *typesv1.Finding, values []string) {
+	if len(f.FailedKeys) < maxFailedKeys {
+		f.FailedKeys = append(f.FailedKeys, &typesv1.FailedKey{Values: values})
+	} else {
+		f.MoreFailedKeys++
+	}
 }
 
 // holdsFor returns whether the step satisfies the rule for one key, whose totals and previous values are in m. The result is an unknown

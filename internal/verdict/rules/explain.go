@@ -48,6 +48,8 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		f.Explanation = fmt.Sprintf("The timeout of %q in state %q is withdrawn: the next step arrived late, but happened within %s.", id, strings.Join(f.Key, ""), within)
 	case f.Withdrawn:
 		f.Explanation = fmt.Sprintf("The finding that %q is overdue by rule %s is withdrawn: the step arrived late, but happened within %s of step %d %q.", id, name, within, f.Seq, f.Action)
+	case f.Kind == Timeout && f.Within == nil:
+		f.Explanation = ExplainTransitionTimeout(id, f.Seq)
 	case f.Kind == Timeout && f.CountsFrom != 0:
 		f.Explanation = fmt.Sprintf("%q stayed in state %q for more than %s. %s", id, strings.Join(f.Key, ""), within, countedFrom(f))
 	case f.Kind == Overdue && f.CountsFrom != 0:
@@ -60,6 +62,8 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s of step %d %q.", id, name, noneCame(r.GetExpect()), within, f.Seq, f.Action)
 	case f.Kind == Unchecked:
 		r.explainUnchecked(f, id, name, form)
+	case f.Action == "": // the step had left the history when its finding became a possible deviation
+		f.Explanation = fmt.Sprintf("Step %d of %q breaks rule %s.", f.Seq, id, name)
 	case s.Encoding().Has(f.Action):
 		f.Explanation = s.explainRows(r, f, id, name)
 	default:
@@ -83,6 +87,11 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		f.Explanation += fmt.Sprintf(" The step had waited in vain for %s: if that only comes late, nothing may be wrong.", strings.Join(f.MissingCauses, ", "))
 	}
 	return f
+}
+
+// ExplainTransitionTimeout says that the instance id has missed the transition timeout after its step seq.
+func ExplainTransitionTimeout(id string, seq uint64) string {
+	return fmt.Sprintf("%q took no further step in time after step %d.", id, seq)
 }
 
 // explainUnchecked fills in the explanation of an unchecked finding, and its CauseAndCure if the finding says why steps are unseen. id

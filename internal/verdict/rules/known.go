@@ -37,7 +37,12 @@ type MissingStepInfo interface {
 
 // A Suspicion names a rule that a step breaks unless a missing or unseen step explains it, which makes it a possible deviation. Reason says
 // why that step is lacking, as a reason of package missingstep.
-type Suspicion struct{ Rule, Reason string }
+type Suspicion struct {
+	Rule, Reason string
+	// Finding is what the step would have if the rule were proved broken, with the observed values. It is nil if the step is Terse, or
+	// if these values are not known.
+	Finding *typesv1.Finding
+}
 
 // An operandEstimator works out what the totals and previous values of one rule and key may truly be, given that steps are missing or
 // unseen. Its intervals are meant to contain the true value, so that a result which holds for the whole interval is proved. For example, if
@@ -228,9 +233,31 @@ func (c *stepCheck) holdsDespiteMissing(r *rule, m earlierValues) value {
 		return truth(holds)
 	}
 	if plain == truth(false) && m.key != lostKey && why.text != marks.Rows {
-		c.suspicions = append(c.suspicions, Suspicion{r.Name, why.text})
+		c.suspect(r, s.key, m.values, why.text)
 	}
 	return value{unknown: why}
+}
+
+// suspect records a Suspicion: the rule r is false for a key with the observed totals and previous values. All keys of a rule with
+// for_every share the first Suspicion, as they would share one finding.
+func (c *stepCheck) suspect(r *rule, key string, observed []value, reason string) {
+	i := slices.IndexFunc(c.suspicions, r.isSuspected)
+	if i < 0 {
+		i = len(c.suspicions)
+		c.suspicions = append(c.suspicions, Suspicion{Rule: r.Name, Reason: reason})
+	}
+	if c.Terse {
+		return
+	}
+	s, values := &c.suspicions[i], shortKey(key)
+	per := min(len(r.Per), len(values))
+	if s.Finding == nil {
+		s.Finding = &typesv1.Finding{Kind: Broken, Rule: r.Name, Seq: c.Seq, Action: c.Action, MissingCauses: c.MissingCauses}
+		s.Finding.Key, s.Finding.Values = values[:per], r.operandTexts(c.Step, observed)
+	}
+	if len(r.ForEvery) > 0 {
+		addFailedKey(s.Finding, values[per:])
+	}
 }
 
 // mayHoldInOtherState reports whether the rule may hold in another state in which the step may have ended because of missing steps. known

@@ -80,10 +80,11 @@ func (w *RolloutWaiver) Check(state *statev1.RuleState, st *Step) Result {
 		case len(r.Expect) > 0 && twin >= 0 && slices.Contains(r.Actions, st.Action):
 			res.replaceFindings(r, wasBroken, &typesv1.Finding{Kind: Unchecked, Rule: r.Name, Seq: st.Seq, Action: st.Action, Reason: unseen, Field: ofMigration})
 		case res.Passed&r.bit() == 0:
+			own := res.faultOf(r) // the values in the findings of the rollout version belong to another expression
 			res.replaceFindings(r, wasBroken, byBridge.uncheckedOf(r.Name))
 			res.Suspicions = slices.DeleteFunc(res.Suspicions, r.isSuspected)
 			if i := slices.IndexFunc(byBridge.Suspicions, r.isSuspected); i >= 0 {
-				res.Suspicions = append(res.Suspicions, byBridge.Suspicions[i])
+				res.Suspicions = append(res.Suspicions, Suspicion{Rule: r.Name, Reason: byBridge.Suspicions[i].Reason, Finding: own})
 			}
 		}
 		if w.mayLackSteps&r.bit() != 0 {
@@ -100,8 +101,8 @@ func (w *RolloutWaiver) CheckAfter(state *statev1.RuleState, st *Step) Result {
 	res := w.toRollout.from.Check(state, st)
 	for _, r := range w.metaReaders {
 		if slices.ContainsFunc(res.Findings, r.isBroken) {
+			res.Suspicions = append(res.Suspicions, Suspicion{Rule: r.Name, Reason: marks.Rollout, Finding: res.faultOf(r)})
 			res.replaceFindings(r, wasBroken, &typesv1.Finding{Kind: Unchecked, Rule: r.Name, Seq: st.Seq, Action: st.Action, Reason: noTotals, Text: marks.Rollout})
-			res.Suspicions = append(res.Suspicions, Suspicion{Rule: r.Name, Reason: marks.Rollout})
 		}
 	}
 	return res
@@ -110,6 +111,17 @@ func (w *RolloutWaiver) CheckAfter(state *statev1.RuleState, st *Step) Result {
 func (r *rule) isBroken(f *typesv1.Finding) bool { return f.Kind == Broken && f.Rule == r.Name }
 
 func (r *rule) isSuspected(s Suspicion) bool { return s.Rule == r.Name }
+
+// faultOf returns the result's finding that the rule r is broken, or else the finding of its Suspicion, or nil.
+func (res *Result) faultOf(r *rule) *typesv1.Finding {
+	if i := slices.IndexFunc(res.Findings, r.isBroken); i >= 0 {
+		return res.Findings[i]
+	}
+	if i := slices.IndexFunc(res.Suspicions, r.isSuspected); i >= 0 {
+		return res.Suspicions[i].Finding
+	}
+	return nil
+}
 
 // uncheckedOf returns the result's finding that the named rule is unchecked, or nil.
 func (res *Result) uncheckedOf(name string) *typesv1.Finding {

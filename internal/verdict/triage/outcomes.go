@@ -159,6 +159,7 @@ func (f ListInput) outcomeSums() []*spexv1.BlindSpot {
 		sum := sumOf(part)
 		sum.Total, sum.Count, sum.Instances = sum.Total+part.Total, sum.Count+part.Count, sum.Instances+part.Instances
 		sum.Occurrences = newestCases(sum.Occurrences, part.Occurrences)
+		addTimeline(sum, part)
 		sum.UnmarkedCourse = ledger.CourseOf(sum.UnmarkedCourse).Plus(ledger.CourseOf(part.UnmarkedCourse)).Flat()
 		if nanos(part.Example.GetTime()) > nanos(sum.Example.GetTime()) {
 			sum.Example, sum.Text = part.Example, part.Text

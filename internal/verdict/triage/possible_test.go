@@ -40,7 +40,9 @@ func worldOf(most int, shards ...races) *world {
 	w := newWorld()
 	w.KnowsDoubts = true
 	for _, l := range shards {
-		w.BlindSpots = append(w.BlindSpots, PossibleParts(l.Of("shop", ""), func(string) int64 { return nanos(at(10)) }, most)...)
+		settled := func(string) int64 { return nanos(at(10)) }
+		hours := Periods(&spexv1.ListDeviationsRequest{}, at(23).AsTime())
+		w.BlindSpots = append(w.BlindSpots, PossibleParts(l.Of("shop", ""), settled, most, hours, (*statev1.ReportRecord).GetData)...)
 	}
 	return w
 }

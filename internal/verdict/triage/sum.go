@@ -50,13 +50,20 @@ func Add(into, d *spexv1.DeviationInfo, occurrences int) {
 	if d.GetActivity().GetCount() > 0 {
 		into.Activity = addActivity(into.GetActivity(), d.GetActivity())
 	}
-	if len(into.Course) == 0 {
-		into.Course = d.GetCourse()
-	} else if len(into.Course) == len(d.GetCourse()) {
-		for i, n := range d.GetCourse() {
-			into.Course[i] += n
+	into.Course = addCourses(into.Course, d.GetCourse())
+}
+
+// addCourses adds the histogram of a part to sum, which it changes and returns. Either is empty if all its counts are 0.
+func addCourses(sum, part []int64) []int64 {
+	if len(sum) == 0 {
+		return slices.Clone(part)
+	}
+	if len(sum) == len(part) {
+		for i, n := range part {
+			sum[i] += n
 		}
 	}
+	return sum
 }
 
 // addFirst gives into the instance and the times of the first finding of the part d, if that finding is the earlier one.
@@ -83,9 +90,14 @@ func withdraw(d *spexv1.DeviationInfo) {
 	} else {
 		chooseLast(d)
 	}
+	cancelWithdrawn(d.Course)
+}
+
+// cancelWithdrawn lets each negative count of a histogram cancel the next occurrences. The histogram must be the sum of all parts.
+func cancelWithdrawn(course []int64) {
 	var owed int64
-	for i := range d.Course {
-		owed, d.Course[i] = min(d.Course[i]+owed, 0), max(d.Course[i]+owed, 0)
+	for i := range course {
+		owed, course[i] = min(course[i]+owed, 0), max(course[i]+owed, 0)
 	}
 }
 

@@ -11,21 +11,23 @@ import (
 
 // PossibleJSON is a fault that an instance has by the versions and times of its steps, and that the evidence does not prove.
 type PossibleJSON struct {
-	ID         string          `json:"id"`             // for `spex deviations` and `spex deviations mark`
-	Title      string          `json:"title"`          // what may deviate
-	Kind       string          `json:"kind"`           // `deviation`, `rule_broken`, `rule_overdue` or `timeout`; empty for those that had no room for a name
-	Transition *TransitionJSON `json:"transition"`     // null for a rule; for a timeout, it has only `from`
-	Rule       string          `json:"rule"`           // empty unless it is about a rule
-	Reason     string          `json:"reason"`         // `close_steps`, `same_version`, `two_reporters`, `clocks`, `source_clock`, `search_limit`, or the reason of a missing step
-	Why        string          `json:"why"`            // why it is not proved, in a sentence
-	Remedy     string          `json:"remedy"`         // what would decide it
-	Seqs       []uint64        `json:"seqs,omitempty"` // only for an instance: the first step at fault, and the newest ones
+	ID          string          `json:"id"`             // for `spex deviations` and `spex deviations mark`
+	Title       string          `json:"title"`          // what may deviate
+	Kind        string          `json:"kind"`           // `deviation`, `rule_broken`, `rule_overdue` or `timeout`; empty for those that had no room for a name
+	Transition  *TransitionJSON `json:"transition"`     // null for a rule; for a timeout, it has only `from`
+	Rule        string          `json:"rule"`           // empty unless it is about a rule
+	Reason      string          `json:"reason"`         // `close_steps`, `same_version`, `two_reporters`, `clocks`, `source_clock`, `search_limit`, or the reason of a missing step
+	Explanation string          `json:"explanation"`    // the fault, in the sentence that a proved deviation has; empty if that is not known
+	Why         string          `json:"why"`            // why it is not proved, in a sentence
+	Remedy      string          `json:"remedy"`         // what would decide it
+	Seqs        []uint64        `json:"seqs,omitempty"` // only for an instance: the first step at fault, and the newest ones
 }
 
 // PossibleToJSON converts a possible deviation.
 func PossibleToJSON(p *client.PossibleDeviation) PossibleJSON {
 	out := PossibleJSON{
 		ID: p.GetId(), Title: p.GetTitle(), Rule: p.GetRule(), Reason: p.GetReason(), Why: p.GetWhy(), Remedy: p.GetRemedy(), Seqs: p.GetSeqs(),
+		Explanation: p.GetExplanation(),
 	}
 	if p.GetKind() != 0 {
 		out.Kind = KindName(p.GetKind())
@@ -40,7 +42,12 @@ func PossibleToJSON(p *client.PossibleDeviation) PossibleJSON {
 func (p PossibleJSON) Caption() string { return "possible deviation: " + p.Title }
 
 // Notes returns what a history shows at a step that is at fault.
-func (p PossibleJSON) Notes() []string { return []string{p.Caption(), p.Why, p.Remedy} }
+func (p PossibleJSON) Notes() []string {
+	if p.Explanation == "" {
+		return []string{p.Caption(), p.Why, p.Remedy}
+	}
+	return []string{p.Caption(), p.Explanation, p.Why, p.Remedy}
+}
 
 // IsPossible reports whether a line of what was not checked is a possible deviation.
 func IsPossible(b *spexv1.BlindSpot) bool { return b.GetPossible() != nil }

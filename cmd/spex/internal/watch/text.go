@@ -124,7 +124,7 @@ func drawEvent(w io.Writer, p cli.Painter, e WatchJSON) {
 	switch {
 	case e.Possible != nil:
 		what, style = e.Possible.Title, cli.Warn
-		e.Explanation = e.Possible.Why + " " + e.Possible.Remedy // the line has the title
+		e.Explanation = strings.Join(e.Possible.Notes()[1:], " ") // the line has the title
 	case e.withdrawsStep():
 		what, style = "takes back "+e.Transition.Show(), cli.Good
 	case e.Finding != nil && e.Kind != "timeout":

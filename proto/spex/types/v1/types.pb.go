@@ -2695,8 +2695,12 @@ type PossibleDeviation struct {
 	// Why it is not proved, and the one thing that would decide it; a sentence each.
 	Why    string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
 	Remedy string `protobuf:"bytes,9,opt,name=remedy,proto3" json:"remedy,omitempty"`
-	// The fault at the newest of those steps, in the sentence that a proved deviation has. Empty if that is not known.
-	Explanation   string `protobuf:"bytes,10,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	// The fault at the newest of those steps, in the sentence that a proved deviation has. Empty if that is not known. At a step of
+	// a history, and in a report, it is about that step.
+	Explanation string `protobuf:"bytes,10,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	// Stored only, from feature level 13 on: what some of those steps would have as findings if the fault were proved, sorted by step.
+	// Each has its spec_version. No response has them.
+	Findings      []*Finding `protobuf:"bytes,11,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2799,6 +2803,13 @@ func (x *PossibleDeviation) GetExplanation() string {
 		return x.Explanation
 	}
 	return ""
+}
+
+func (x *PossibleDeviation) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
 }
 
 // FailedKey is a key for which a rule with for_every is false.
@@ -5256,7 +5267,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"rule_title\x18\xd2\x05 \x01(\tR\truleTitle\x12%\n" +
 	"\x0ecause_and_cure\x18\xd3\x05 \x01(\tR\fcauseAndCure\x12\x17\n" +
 	"\x06purged\x18\xd4\x05 \x01(\bR\x06purged\x12\x1c\n" +
-	"\tlisted_as\x18\xd5\x05 \x01(\tR\blistedAs\"\xaf\x02\n" +
+	"\tlisted_as\x18\xd5\x05 \x01(\tR\blistedAs\"\xe3\x02\n" +
 	"\x11PossibleDeviation\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x129\n" +
 	"\n" +
@@ -5270,7 +5281,8 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x03why\x18\b \x01(\tR\x03why\x12\x16\n" +
 	"\x06remedy\x18\t \x01(\tR\x06remedy\x12 \n" +
 	"\vexplanation\x18\n" +
-	" \x01(\tR\vexplanation\"#\n" +
+	" \x01(\tR\vexplanation\x122\n" +
+	"\bfindings\x18\v \x03(\v2\x16.spex.types.v1.FindingR\bfindings\"#\n" +
 	"\tFailedKey\x12\x16\n" +
 	"\x06values\x18\x01 \x03(\tR\x06values\"\xba\x01\n" +
 	"\bRevision\x12.\n" +
@@ -5780,40 +5792,41 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	33, // 32: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
 	2,  // 33: spex.types.v1.PossibleDeviation.kind:type_name -> spex.types.v1.ReportKind
 	20, // 34: spex.types.v1.PossibleDeviation.transition:type_name -> spex.types.v1.Transition
-	62, // 35: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
-	20, // 36: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
-	62, // 37: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	62, // 38: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
-	20, // 39: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
-	25, // 40: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
-	0,  // 41: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
-	0,  // 42: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
-	20, // 43: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
-	20, // 44: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	18, // 45: spex.types.v1.Reading.other_sources:type_name -> spex.types.v1.OtherSources
-	42, // 46: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	46, // 47: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
-	60, // 48: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
-	62, // 49: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
-	13, // 50: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 51: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	20, // 52: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	14, // 53: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	15, // 54: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	16, // 55: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	17, // 56: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	62, // 57: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	62, // 58: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	62, // 59: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	57, // 60: spex.types.v1.CommitLoss.unread:type_name -> spex.types.v1.UnreadRows
-	62, // 61: spex.types.v1.LostCommit.time:type_name -> google.protobuf.Timestamp
-	59, // 62: spex.types.v1.LostCommit.steps:type_name -> spex.types.v1.UndoneStep
-	62, // 63: spex.types.v1.UndoneStep.event_time:type_name -> google.protobuf.Timestamp
-	64, // [64:64] is the sub-list for method output_type
-	64, // [64:64] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	31, // 35: spex.types.v1.PossibleDeviation.findings:type_name -> spex.types.v1.Finding
+	62, // 36: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	20, // 37: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
+	62, // 38: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	62, // 39: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	20, // 40: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
+	25, // 41: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
+	0,  // 42: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
+	0,  // 43: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
+	20, // 44: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
+	20, // 45: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
+	18, // 46: spex.types.v1.Reading.other_sources:type_name -> spex.types.v1.OtherSources
+	42, // 47: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	46, // 48: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	60, // 49: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	62, // 50: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	13, // 51: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 52: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	20, // 53: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	14, // 54: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	15, // 55: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	16, // 56: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	17, // 57: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	62, // 58: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	62, // 59: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	62, // 60: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	57, // 61: spex.types.v1.CommitLoss.unread:type_name -> spex.types.v1.UnreadRows
+	62, // 62: spex.types.v1.LostCommit.time:type_name -> google.protobuf.Timestamp
+	59, // 63: spex.types.v1.LostCommit.steps:type_name -> spex.types.v1.UndoneStep
+	62, // 64: spex.types.v1.UndoneStep.event_time:type_name -> google.protobuf.Timestamp
+	65, // [65:65] is the sub-list for method output_type
+	65, // [65:65] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
