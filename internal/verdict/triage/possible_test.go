@@ -41,8 +41,9 @@ func worldOf(most int, shards ...races) *world {
 	w.KnowsDoubts = true
 	for _, l := range shards {
 		settled := func(string) int64 { return nanos(at(10)) }
+		explain := func(r *statev1.ReportRecord) string { return "About " + r.GetStep().GetKey().GetId() + "." }
 		hours := Periods(&spexv1.ListDeviationsRequest{}, at(23).AsTime())
-		w.BlindSpots = append(w.BlindSpots, PossibleParts(l.Of("shop", ""), settled, most, hours, (*statev1.ReportRecord).GetData)...)
+		w.BlindSpots = append(w.BlindSpots, PossibleParts(l.Of("shop", ""), settled, most, hours, explain)...)
 	}
 	return w
 }
@@ -176,5 +177,34 @@ func TestPossibleDeviationsAreBounded(t *testing.T) {
 	cut := worldOf(3, l).list()
 	if cut.Summary.Possible != 3 || Incomplete(cut).GetKind() != Truncated {
 		t.Errorf("a response with room for three has %v", cut.Summary)
+	}
+}
+
+func TestAPossibleDeviationHasATimelineAndTheSentenceOfItsExample(t *testing.T) {
+	parent, child, other := races{ledger.New()}, races{ledger.New()}, races{ledger.New()}
+	key := races{ledger.New()}.add("charge", "", 0)
+	count := func(l races, id string, hour int) {
+		l.ChartPossible(key, id, nanos(at(hour)), 1)
+		l.add("charge", id, hour)
+	}
+	withdraw := func(l races, id string, since int) {
+		l.ChartPossible(key, id, nanos(at(since)), -1)
+		l.WithdrawPossible(key, id)
+	}
+	count(parent, "decided", 1)
+	count(parent, "o-2", 2)
+	count(parent, "moved", 3)
+	count(other, "o-4", 4)
+	count(other, ledger.ErasedID, 4)
+	count(other, ledger.ErasedID, 5)
+	withdraw(parent, "decided", 0)
+	withdraw(child, "moved", 3)
+
+	line := worldOf(10, parent, child, other).list().BlindSpots[0]
+	if got, want := line.Course[:7], []int64{0, 0, 1, 0, 2, 1, 0}; !slices.Equal(got, want) || nanos(line.FirstTime) != nanos(at(2)) {
+		t.Errorf("the timeline is %v since %v, want %v", got, line.FirstTime.AsTime(), want)
+	}
+	if line.Possible.Explanation != "About o-4." || line.Example.Explanation != "About o-4." {
+		t.Errorf("the line says %q, and its example %q", line.Possible.Explanation, line.Example.Explanation)
 	}
 }
