@@ -2,6 +2,7 @@ package golden
 
 import (
 	"archive/tar"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"encoding/json"
@@ -66,6 +67,14 @@ const (
 	goesOn       = "This keeps happening, so the line does not end with its instances."
 )
 
+// explainedSince has the sentences of two possible deviations, whose examples only pointed at their steps until v0.7.0.
+var explainedSince = map[string]string{
+	`See step 2 of "marked".`:  `Action "seal" from state "stored" to "sealed" is not allowed: ` + onlyFit,
+	`See step 2 of "swapped".`: `Action "remove" from state "stored" to "removed" is not allowed: ` + onlyFit,
+}
+
+const onlyFit = `in that state specification "meter" allows only "fit".`
+
 // lost lists where an answer lacks or changes something that the earlier one had. New fields are fine.
 func lost(path string, before, now any) (list []string) {
 	switch before := before.(type) {
@@ -88,7 +97,7 @@ func lost(path string, before, now any) (list []string) {
 			list = append(list, lost(fmt.Sprintf("%s[%d]", path, i), before[i], now[i])...)
 		}
 	case string:
-		corrected := strings.TrimSuffix(before, wrongAdvice)
+		corrected := cmp.Or(explainedSince[before], strings.TrimSuffix(before, wrongAdvice))
 		if now != corrected {
 			list = append(list, fmt.Sprintf("%s is %v, not %v", path, now, corrected))
 		}

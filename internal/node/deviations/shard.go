@@ -267,7 +267,7 @@ func (r reader) explain(report *statev1.ReportRecord) string {
 
 // explainPossible returns the sentence for an example of a possible deviation, or "" if there is none or the request needs none.
 func (r reader) explainPossible(example *statev1.ReportRecord) string {
-	if r.outline || example.GetPossible() == nil {
+	if onlyCounts(r.req) || example.GetPossible() == nil {
 		return ""
 	}
 	return r.shard.Finding(example).GetExplanation()
