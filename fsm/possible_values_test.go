@@ -203,6 +203,15 @@ func TestTheValuesOfAPossibleDeviationFollowItsSteps(t *testing.T) {
 	}
 }
 
+func TestADeadlineThatIsMetAfterAllLeavesTheValuesOfTheOthers(t *testing.T) {
+	r := newRental(t, "questions", feature.PossibleValues)
+	r.play("begin; ask n=1 t=10s; ask n=2 t=11s; ask n=3 t=12s; set t=20s missing=dropped; wait; set n=3 t=30s")
+	v, _ := r.shard.Instance(rentalKey)
+	if got := v.PossibleDeviations()[0].Explanation; !strings.Contains(got, `for n "2"`) {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestAPossibleDeviationKeepsFewValues(t *testing.T) {
 	r := newRental(t, "stock", feature.PossibleValues)
 	r.play("begin; put t=5s missing=dropped" + strings.Repeat("; take data=n:1,k:"+strings.Repeat("k", 60)+" t=20s", 20))

@@ -370,7 +370,7 @@ func (j *Judge) countPossible(key machine.Key, in *Instance, was, now possible.L
 		case possible.Newest(d) < possible.Newest(old):
 			j.Ledger.UndoRepeat(k, key.ID)
 		}
-		if old != nil && old != d && len(d.Findings) > 0 {
+		if old != nil && old != d && len(old.Findings)+len(d.Findings) > 0 {
 			j.amendPossibleExamples(k, key, in, d)
 		}
 	}

@@ -182,9 +182,11 @@ func (l List) WithSteps(like *Deviation, seqs []uint64) List {
 	if len(seqs) == 0 {
 		return slices.Concat(l[:i], l[i+1:])
 	}
+	rest := withFindings(l[i], l[i].Findings)
+	rest.Seqs = seqs
 	l = slices.Clone(l)
 	l[i] = OnlyAt(l[i], seqs[0])
-	return l.With(&Deviation{Kind: like.Kind, Transition: like.Transition, Rule: like.Rule, Reason: like.Reason, Seqs: seqs})
+	return l.With(rest)
 }
 
 // MayOmitSteps reports whether a possible deviation may have further steps between the first two that it lists.
