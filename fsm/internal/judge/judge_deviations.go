@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
@@ -370,7 +372,7 @@ func (j *Judge) countPossible(key machine.Key, in *Instance, was, now possible.L
 		case possible.Newest(d) < possible.Newest(old):
 			j.Ledger.UndoRepeat(k, key.ID)
 		}
-		if old != nil && old != d && len(old.Findings)+len(d.Findings) > 0 {
+		if old != nil && j.Entry.Level >= feature.PossibleValues && !proto.Equal(old, d) {
 			j.amendPossibleExamples(k, key, in, d)
 		}
 	}
