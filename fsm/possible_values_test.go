@@ -91,12 +91,15 @@ func TestAPossibleDeviationHasTheSentenceOfAProvedOne(t *testing.T) {
 		// proved is the script that proves the fault, if withProof does not make it. says is a part of the sentence.
 		proved, says string
 	}{
-		{"a missing step", "rental", "begin; charge n=4017 t=5s" + unpaid + "; credit n=5023 t=20s", "dropped", "", "0 + 5023 <= 4017 is false"},
+		{"a missing step", "rental", "begin; charge n=4017 t=5s" + unpaid + "; credit n=5023 t=20s", "dropped", "",
+			"0 + 5023 <= 4017 is false"},
 		{"its mark comes later", "rental", short + unpaid, "dropped", "", "0 + 5023 <= 4017"},
 		{"without a replay", "sealed", short + unpaid, "dropped", "", "0 + 5023 <= 4017"},
 		{"after a migration", "rental", short + "; migrate lenient" + unpaid, "dropped", "", "0 + 5023 <= 4017"},
-		{"an adoption", "rental", "->new mode=snapshot spec=rental t=1s; charge n=4017 t=5s; credit n=5023 t=20s", "adoption", short, "4017"},
-		{"a gap", "rental", "begin; ->new mode=resync spec=rental t=5s; credit n=5 t=20s", "gap", "begin; insure t=5s; credit n=5 t=20s", "0 + 5"},
+		{"an adoption", "rental", "->new mode=snapshot spec=rental t=1s; charge n=4017 t=5s; credit n=5023 t=20s", "adoption",
+			short, "4017"},
+		{"a gap", "rental", "begin; ->new mode=resync spec=rental t=5s; credit n=5 t=20s", "gap", "begin; insure t=5s; credit n=5 t=20s",
+			"0 + 5"},
 		{"a restore", "rental", "begin; charge n=4 t=5s; restore; credit n=5 t=11m", "restore", "", "0 + 5 <= 4"},
 		{"a key", "stock", twoKeys + "; put t=7s missing=dropped; take data=k:y,n:9 t=20s", "dropped", "", `for k "y"`},
 		{"every key", "stock", twoKeys + "; take t=7s missing=dropped; seal t=20s", "dropped", "", `for k "x" and k "y"`},
@@ -104,18 +107,22 @@ func TestAPossibleDeviationHasTheSentenceOfAProvedOne(t *testing.T) {
 
 		{"a forbidden step", "rental", "begin; pay t=10s missing=refused; close t=20s", "refused", "", "is not allowed"},
 		{"a forbidden step, withdrawn", "rental", "begin; close t=20s; pay t=10s missing=dropped", "dropped", "", "is not allowed"},
-		{"a step beyond the history", "rental", "begin; close t=20s" + strings.Repeat("; charge n=1 t=30s", 30) + "; pay t=10s missing=dropped",
+		{"a step beyond the history", "rental", "begin; close t=20s" + strings.Repeat("; charge n=1 t=30s",
+			30) + "; pay t=10s missing=dropped",
 			"dropped", "", "is not allowed"},
 		{"a change without an action", "rental", "begin; pay t=10s missing=refused; ->closed t=20s", "refused", "", "Nothing leads"},
 		{"a deadline", "rental", lent + "; return t=20s missing=refused; wait", "refused", "", "within 1h"},
 		{"a deadline, withdrawn", "rental", lent + "; wait; return t=20s missing=refused", "refused", "", "within 1h"},
-		{"a deadline before a migration", "rental", lent + "; wait; migrate rental2; return t=20s missing=refused", "refused", "", `"return"`},
+		{"a deadline before a migration", "rental", lent + "; wait; migrate rental2; return t=20s missing=refused", "refused", "",
+			`"return"`},
 		{"the deadline of a key", "questions", "begin; ask n=1 t=10s; set t=20s missing=dropped; wait", "dropped", "", `for n "1"`},
 		{"a timeout", "rental", "begin; pay missing=refused; wait", "refused", "", "more than 2h"},
 		{"a timeout, withdrawn", "rental", "begin; wait; pay t=5s missing=refused", "refused", "", "more than 2h"},
 		{"a transition timeout", "errand", "begin; pay t=5s; close t=9s missing=refused; wait", "refused", "", "no further step"},
-		{"a transition timeout, withdrawn", "errand", "begin; pay t=5s; wait; close t=9s missing=refused", "refused", "", "no further step"},
-		{"a transition timeout after an adoption", "errand", "->paid mode=snapshot spec=rental t=1s; close missing=refused; wait", "refused", "",
+		{"a transition timeout, withdrawn", "errand", "begin; pay t=5s; wait; close t=9s missing=refused", "refused", "",
+			"no further step"},
+		{"a transition timeout after an adoption", "errand", "->paid mode=snapshot spec=rental t=1s; close missing=refused; wait",
+			"refused", "",
 			"counts from"},
 
 		{"another order", "rental", "begin; credit n=7 t=10.1s by=b; charge n=7 t=10.102s by=a", "close_steps", "", "0 + 7 <= 0"},
@@ -125,7 +132,8 @@ func TestAPossibleDeviationHasTheSentenceOfAProvedOne(t *testing.T) {
 		{"clocks", "rental", "begin; insure t=5s; charge n=7 t=10.5s by=a; credit n=7 t=10.1s by=b", "clocks",
 			"begin; insure t=5s; charge n=7 t=15s; credit n=7 t=10s", "0 + 7 <= 0"},
 		{"the clock of a deadline", "rental", lent + "; return t=1h10.5s db=1 late", "clocks", lent + "; wait", "within 1h"},
-		{"the clock of a transition timeout", "errand", "begin; pay t=5s; close t=1h5.5s db=1 late", "clocks", "begin; pay t=5s; wait", "no further"},
+		{"the clock of a transition timeout", "errand", "begin; pay t=5s; close t=1h5.5s db=1 late", "clocks", "begin; pay t=5s; wait",
+			"no further"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			play := func(script string) *rental {
@@ -195,7 +203,8 @@ func TestTheValuesOfAPossibleDeviationFollowItsSteps(t *testing.T) {
 			e := r.possibleEntry()
 			for _, example := range append(e.Recent, e.First) {
 				st, _ := v.Step(example.Step.Seq)
-				if said := r.shard.Finding(example).Explanation; len(st.PossibleDeviations()) == 0 || said != st.PossibleDeviations()[0].Explanation {
+				said := r.shard.Finding(example).Explanation
+				if len(st.PossibleDeviations()) == 0 || said != st.PossibleDeviations()[0].Explanation {
 					t.Errorf("an example says %q, and its step %v", said, st.PossibleDeviations())
 				}
 			}
@@ -231,8 +240,10 @@ func TestWhatAPossibleDeviationSaysWithoutItsValues(t *testing.T) {
 		{"a rule of the level before", doubted, "", before},
 		{"a step of the level before", "begin; pay t=10s missing=refused; close t=20s",
 			`Action "close" from state "new" to "closed" is not allowed`, before},
-		{"a retired version", doubted + "; migrate lenient; retire", `Step 2 "credit" of "a" breaks rule "covered".`, feature.PossibleValues},
-		{"a step that has left the history", "begin; credit n=5 t=20s" + strings.Repeat("; charge n=0 t=30s", 30) + "; charge t=10s missing=dropped",
+		{"a retired version", doubted + "; migrate lenient; retire",
+			`Step 2 "credit" of "a" breaks rule "covered".`, feature.PossibleValues},
+		{"a step that has left the history", "begin; credit n=5 t=20s" + strings.Repeat("; charge n=0 t=30s",
+			30) + "; charge t=10s missing=dropped",
 			`Step 2 of "a" breaks rule "covered".`, feature.PossibleValues},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -50,7 +50,8 @@ func ExplainPossible(d *possible.Deviation, id string, seq, judgedBy uint64, ver
 	version := versionOf(cmp.Or(f.GetSpecVersion(), judgedBy))
 	switch {
 	case d.GetKind() == ledger.Step:
-		return &typesv1.Finding{Kind: ledger.Step, Seq: seq, Explanation: version.explainForbidden(machine.TransitionOf(d.Transition), f != nil)}
+		sentence := version.explainForbidden(machine.TransitionOf(d.Transition), f != nil)
+		return &typesv1.Finding{Kind: ledger.Step, Seq: seq, Explanation: sentence}
 	case f == nil:
 		return &typesv1.Finding{Kind: d.GetKind(), Rule: d.GetRule(), Seq: seq}
 	case version == nil:
