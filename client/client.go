@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -85,6 +86,7 @@ func Dial(ctx context.Context, opts Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	opts.process = protocol.ProcessOf(ctx)
 	p, err := newPool(opts)
 	if err != nil {
 		return nil, err

@@ -120,6 +120,8 @@ type Options struct {
 	random func() float64
 	// now reads the clock of the machine. Tests replace it.
 	now func() time.Time
+	// process names the process in each call. It is empty, for a random name, unless the context of Dial has one (protocol.WithProcess).
+	process string
 }
 
 // withDefaults returns a copy with every default filled in, or an error that names what is wrong.

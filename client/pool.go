@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
+
+	"github.com/spexio/spex/internal/wire/protocol"
 )
 
 // maxLearned bounds the connections to leaders that are not in Options.Addresses: the client learns
@@ -92,7 +95,7 @@ func (p *pool) dial(address string) (*endpoint, error) {
 		// The client does its own retries: they keep the request id and change the node.
 		grpc.WithDisableRetry(),
 		grpc.WithDisableServiceConfig(),
-		grpc.WithPerRPCCredentials(thisProcess),
+		grpc.WithPerRPCCredentials(processHeader{protocol.ProcessHeader: cmp.Or(o.process, thisProcess)}),
 		grpc.WithStaticStreamWindowSize(flowWindow),
 		grpc.WithStaticConnWindowSize(flowWindow),
 		grpc.WithConnectParams(grpc.ConnectParams{

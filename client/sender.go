@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/verdict/provenance"
-	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -38,7 +37,7 @@ func SenderFromEnvironment() *Sender {
 }
 
 // thisProcess is random, since process ids repeat in containers.
-var thisProcess = processHeader{protocol.ProcessHeader: rand.Text()[:8]}
+var thisProcess = rand.Text()[:8]
 
 // processHeader names the process in each call. It is a header, since earlier releases would refuse a field.
 type processHeader map[string]string

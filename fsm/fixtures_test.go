@@ -229,6 +229,9 @@ func (r *rental) play(script string) {
 		case "tick":
 			r.fireDue()
 			continue
+		case "minutes_later":
+			r.now = r.now.Add(5 * time.Minute)
+			continue
 		case "judge":
 			r.judge()
 			continue

@@ -234,6 +234,7 @@ func effectOf(res Result) judge.ObservationEffect {
 func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
 	o, in := c.GetObservation(), rec.Instance()
 	s.missingSteps().updateSkippedEntries(rec, c)
+	s.dateTypedStep(key, rec, c, &req)
 	req.EventTime = s.judge.EffectiveEventTime(in, req.EventTime, o.GetReading().GetFallbackTime())
 	if o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC {
 		req.SourceInfo = o.GetReading()

@@ -93,12 +93,55 @@ func (s *Shard) checkSequence(rec *judge.InstanceRecord, c *statev1.Step) (res R
 // takeStep has a plain step judged, and adds it to the live instance of rec. If the instance also gets steps from a source, it records that
 // a program reports on the instance too, so that no re-ingest replaces the instance and loses this step.
 func (s *Shard) takeStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
+	s.dateTypedStep(key, rec, c, &req)
 	pipeline := s.pipelineFor(rec, s.judge.Spec(rec.Live.Spec), c)
 	res := pipeline.take(&req)
 	if rec.Positions != nil && res.Err == nil && !pipeline.omits.sharing {
 		s.flagSharedWithService(key)
 	}
 	return res
+}
+
+// dateTypedStep gives a step that a person has typed (provenance.Typed) the time of its arrival as its event time. A step that happened
+// earlier, and still waits in an outbox or a queue, can then go before it. The time is never before that of the latest stored step, so
+// typed steps keep their order whatever any clock shows. rec may be nil.
+//
+// A step stays without a time if its arrival does not tell when it happened: it has a position in a source, its instance is on an event
+// clock, it was held for a cause that came long after it, or it makes up for what Spex lacks, such as a missing step or the cause of a
+// held one.
+func (s *Shard) dateTypedStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req *judge.StepRequest) {
+	needsTime := req.EventTime == 0 && !req.Sourced && req.Stamp.IsTyped()
+	if !needsTime || s.machine.Level < feature.TypedSteps {
+		return
+	}
+	in := rec.Instance()
+	if in == nil {
+		if !s.awaitsBeginning(key, rec) {
+			req.EventTime = req.Arrived
+		}
+		return
+	}
+	pipeline := s.pipelineFor(rec, s.judge.Spec(in.Spec), c)
+	waitsForIt := func(st heldStep) bool { return slices.Contains(st.cmd.GetAfter(), req.ID) }
+	isLacked := pipeline.missingStepFor(req) != nil || slices.ContainsFunc(s.heldStepsOf(key).all(), waitsForIt)
+	if isLacked || in.Rules.GetEventClock() {
+		return
+	}
+	at := req.Arrived
+	if in.History.Has(in.Latest()) {
+		at = max(at, in.History.At(in.Latest()).TimelineStep(0, 0).Time)
+	}
+	if at <= req.Arrived+rules.Skew {
+		req.EventTime = at
+	}
+}
+
+// awaitsBeginning reports whether an identifier without an instance has had steps, which are held, lost or missing. rec may be nil.
+func (s *Shard) awaitsBeginning(key Key, rec *judge.InstanceRecord) bool {
+	if len(s.heldStepsOf(key).all()) > 0 {
+		return true
+	}
+	return rec != nil && len(rec.Lost)+len(rec.MissingBeforeInit) > 0
 }
 
 // newStepRequest turns the command of a step into a request for the judge. The parameter body has the hashes by which a retry is

@@ -146,6 +146,7 @@ func TestScenarios(t *testing.T) {
 type scenario struct {
 	sh     *shell
 	server *server.Server
+	clock  *serverClock
 	// fake is nil until a command needs it.
 	fake *fakeCluster
 	// page is the last token of a page that a command has printed.
@@ -155,7 +156,8 @@ type scenario struct {
 // play runs a scenario and returns its transcript.
 func play(t *testing.T, script string) string {
 	t.Helper()
-	s := &scenario{server: startServer(t)}
+	clock := newServerClock(serverEpoch)
+	s := &scenario{server: startServerOn(t, clock), clock: clock}
 	s.sh = newShell(s.server)
 	var out strings.Builder
 	for _, line := range strings.Split(script, "\n") {
@@ -205,6 +207,7 @@ func (s *scenario) mask(out string) string {
 //
 //	spex ARG...     the program; the argument PAGE stands for the last token of a page
 //	cat FILE        prints a file
+//	pause           lets the time pass that a new finding needs to settle
 //	fault NAME      from here on, calls reach the server through that fault, or directly for "none"
 //	fake SITUATION  from here on, calls reach a fakeCluster, which is put into that situation
 func (s *scenario) runLine(t *testing.T, line string) string {
@@ -235,6 +238,9 @@ func (s *scenario) runLine(t *testing.T, line string) string {
 			fmt.Fprintf(&out, "exit %d\n", code)
 		}
 		return out.String()
+	case "pause":
+		s.clock.skipQuiet()
+		return ""
 	case "fault":
 		sh.env["SPEX_ADDR"] = s.faultyAddr(t, args[1])
 		return ""

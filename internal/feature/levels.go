@@ -280,6 +280,8 @@ const (
 	ListedOnce = 13
 	// QuickCounts: a shard can count the steps of its deviating transitions without listing them. That changes no result.
 	QuickCounts = 13
+	// TypedSteps: a step that a person has typed without an event time is dated by its arrival.
+	TypedSteps = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -53,7 +53,8 @@ func addSender(req any, sender callSender) {
 			r.Sender = cmp.Or(r.Sender, sender.names)
 		}
 		placedByTime := r.GetEventTime() != nil && r.Position == nil && r.ExpectedSeq == 0
-		if placedByTime {
+		datedByShard := r != nil && sender.process == provenance.Typed
+		if placedByTime || datedByShard {
 			r.Process = cmp.Or(r.Process, sender.process)
 		}
 	case *spexv1.TransitionBatchRequest:

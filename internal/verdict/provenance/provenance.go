@@ -18,6 +18,10 @@ const (
 	MaxChanges = 256
 )
 
+// Typed is the process of the steps that a person reports with a command as they happen. All such commands count as one process, since
+// one clock dates their steps: that of the shard, from feature.TypedSteps on.
+const Typed = "__typed__"
+
 // separator stands between the fields of a Stamp.
 const separator = "\x00"
 
@@ -114,6 +118,12 @@ func (s Stamp) Sender() *typesv1.Sender {
 		return nil
 	}
 	return &typesv1.Sender{Service: f.Service, Release: f.Release, Replica: f.Replica}
+}
+
+// IsTyped reports whether the process of the step is Typed.
+func (s Stamp) IsTyped() bool {
+	_, replica := s.sender()
+	return strings.HasSuffix(replica, beforeProcess+Typed)
 }
 
 // SameProcess reports whether nothing tells the senders of two steps apart.

@@ -90,6 +90,7 @@ func newInstanceTransitionCommand(a *cli.App) *cobra.Command {
 	var after, data []string
 	var expected uint64
 	var observation observationFlags
+	var when eventTimeFlag
 	cmd := &cobra.Command{
 		Use:   "transition ID ACTION [STATE]",
 		Short: "Record a step of an instance",
@@ -100,12 +101,16 @@ that it does not allow there leads where it always does, or leaves the instance 
 With an empty ACTION, Spex takes the action that leads to STATE. If none does, the step is
 forbidden. If the instance is in STATE already, there is no step.
 
+The step happens now, by the cluster's clock, so earlier steps that still wait in an outbox
+or a queue go before it. For a step of the past, give --event-time.
+
 With --after the step waits for steps that other programs have yet to report: Spex stores
 it, and judges it when they have arrived, or after the cause_timeout of the specification.
 A step of an unknown instance waits 10 minutes, whatever cause_timeout says.
 
 ` + conformanceHelp,
 		Example: `  spex instance transition order-17 pay paid --data amount=59.90
+  spex instance transition order-16 pay --event-time 2026-12-01T18:00:00Z
   spex instance transition order-17 ship --request-id parcel-4 --after payment-9
   spex instance transition order-18 '' shipped --from-state paid --adopt order`,
 		Args: cli.RangeArgs(2, "ID", "ACTION", "STATE"),
@@ -137,14 +142,13 @@ A step of an unknown instance waits 10 minutes, whatever cause_timeout says.
 			if len(after) > 0 {
 				opts = append(opts, client.WithAfter(after...))
 			}
-			return reportStep(cmd.Context(), a, func(c *client.Client) (*spexv1.StepResponse, error) {
-				return c.Transition(cmd.Context(), args[0], args[1], state, opts...)
-			})
+			return when.report(cmd.Context(), a, args[0], args[1], state, opts)
 		},
 	}
 	cmd.Flags().StringArrayVar(&data, "data", nil, "`key=value` kept with the step, for rules; repeatable")
 	cmd.Flags().StringArrayVar(&after, "after", nil, "`request-id` of a step that this one follows from, repeatable")
 	observation.register(cmd)
+	when.register(cmd, "when the step happened")
 	cmd.Flags().Uint64Var(&expected, "expected-seq", 0, "sequence number that the step must get (default: any)")
 	cmd.Flags().StringVar(&requestID, "request-id", "", "request id, which makes the call idempotent: a retry with the same one has no further effect (default: a new one)")
 	return cmd

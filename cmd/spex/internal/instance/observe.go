@@ -13,7 +13,6 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/text/steptext"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
 
@@ -21,14 +20,16 @@ func newInstanceAdoptCommand(a *cli.App) *cobra.Command {
 	var meta []string
 	var resync bool
 	var at positionFlags
+	var when eventTimeFlag
 	cmd := &cobra.Command{
 		Use:   "adopt SPEC ID STATE",
 		Short: "Begin to check an instance that is already under way",
 		Long: `Begin to check an instance that is already under way, in the state that it is in now.
 
-The specification must have the state. Timeouts count from now, and the totals of rules
-stay unchecked. An instance that Spex already knows is left as it is; with --resync it
-moves to the state, whatever state it was in.`,
+The specification must have the state. Timeouts count from now or from --event-time, and
+the totals of rules stay unchecked. So does a step from before that time that arrives later.
+An instance that Spex already knows is left as it is; with --resync it moves to the state,
+whatever state it was in.`,
 		Example: "  spex instance adopt order order-17 paid",
 		Args:    cli.ExactArgs("SPEC", "ID", "STATE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,14 +45,14 @@ moves to the state, whatever state it was in.`,
 			if resync {
 				mode = client.WithResync
 			}
-			return reportStep(cmd.Context(), a, func(c *client.Client) (*spexv1.StepResponse, error) {
-				return c.Transition(cmd.Context(), args[1], "", args[2], append(opts, mode(args[0]), client.WithInstanceMeta(pairs))...)
-			})
+			opts = append(opts, mode(args[0]), client.WithInstanceMeta(pairs))
+			return when.report(cmd.Context(), a, args[1], "", args[2], opts)
 		},
 	}
 	cmd.Flags().StringArrayVar(&meta, "meta", nil, "`key=value` kept with the instance, repeatable")
 	cmd.Flags().BoolVar(&resync, "resync", false, "move a known instance to the state, after steps went unreported")
 	at.register(cmd)
+	when.register(cmd, "when the instance came to the state")
 	return cmd
 }
 
