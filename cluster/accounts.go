@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/accounts"
@@ -41,8 +43,12 @@ func (n *Node) ConfirmMissing(ctx context.Context, marks []*statev1.RefuseStep) 
 }
 
 func (n *Node) storeMark(ctx context.Context, mark *statev1.RefuseStep) error {
-	if n.catalog.machine.Cluster().FeatureLevel < feature.OneStep { // each mark stands for any number of steps there
+	switch level := n.catalog.machine.Cluster().FeatureLevel; {
+	case level < feature.OneStep: // each mark stands for any number of steps there
 		mark = &statev1.RefuseStep{Step: mark.Step, Reason: mark.Reason, Missing: mark.Missing}
+	case level < feature.UnknownTimes:
+		mark = proto.CloneOf(mark)
+		mark.TimeUnknown = false
 	}
 	req := &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_MissingStep{MissingStep: mark}}
 	_, err := n.router.OnInstance(ctx, fsm.KeyOf(mark.GetStep().GetKey()), false, req)

@@ -60,6 +60,9 @@ type missingStepNotice struct {
 	// mayLower is set if the missing step had a negative number in its data, and so may have lowered a sum that a rule keeps. The notice
 	// does not carry the data itself.
 	mayLower bool
+	// timeUnknown is set if the missing step has an event time that nobody can read. Unlike a step without one, it is not dated by its
+	// arrival: it may have happened at any time until then, also before the stored steps.
+	timeUnknown bool
 }
 
 // recordStep records that the one step c has happened but is not stored, so that the faults which it could explain are not held against its
@@ -93,7 +96,7 @@ func (m missingStepRecorder) recordNotice(notice missingStepNotice) {
 	if m.entry.Level >= feature.OneStep && missing.EventTime != 0 {
 		missing.Until = min(missing.Until, in.LatestTimeOfMissing(missing, version.TimeSettings.Tolerance+int64(c.GetDoubtMillis())*int64(time.Millisecond)))
 	}
-	completeSkippedEntry(rec, missing, c)
+	completeSkippedEntry(rec, missing, c, m.entry.Level)
 	if entries, isNew := m.withEntry(in.Missing, missing, notice, version.RuleSet.Counts(c.GetAction())); isNew {
 		m.excuseBy(rec, version, entries)
 	}
@@ -106,6 +109,9 @@ func (m missingStepRecorder) recordNotice(notice missingStepNotice) {
 func (m missingStepRecorder) withEntry(
 	entries missingstep.Steps, missing *statev1.MissingStep, notice missingStepNotice, counted bool,
 ) (_ missingstep.Steps, isNew bool) {
+	if notice.timeUnknown {
+		missing.From, missing.Seq = 0, 0
+	}
 	i := entries.Find(missing)
 	if m.entry.Level < feature.OneStep {
 		return entries.With(missing), i < 0
@@ -182,7 +188,7 @@ func (m missingStepRecorder) recordBeforeInit(rec *judge.InstanceRecord, notice 
 		rec = &judge.InstanceRecord{Key: Key{Namespace: strings.Clone(c.GetKey().GetNamespace()), ID: strings.Clone(c.GetKey().GetId())}}
 	}
 	missing := judge.NewMissingStep(c, notice.reason, notice.arrived)
-	completeSkippedEntry(rec, missing, c)
+	completeSkippedEntry(rec, missing, c, m.entry.Level)
 	full := len(rec.MissingBeforeInit) == missingstep.MaxSteps && m.entry.Level < feature.OneStep
 	// A record that spex ingest could not map is an exception: its source may bring an ended instance back.
 	ofEarlierInstance := rec.Incarnation|c.GetIncarnation() != 0 && !isSkipped(c)
@@ -244,11 +250,12 @@ func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
 	if !m.hasArrived(step) {
 		m.shard.lazyMigrator().migrateIfDue(m.shard.loadRecord(KeyOf(step.GetKey())))
 		m.recordNotice(missingStepNotice{
-			step:     step,
-			reason:   strings.Clone(c.GetMissing()),
-			arrived:  m.entry.Now,
-			several:  c.GetSeveral(),
-			mayLower: c.GetHasNegative(),
+			step:        step,
+			reason:      strings.Clone(c.GetMissing()),
+			arrived:     m.entry.Now,
+			several:     c.GetSeveral(),
+			mayLower:    c.GetHasNegative(),
+			timeUnknown: c.GetTimeUnknown() && m.entry.Level >= feature.UnknownTimes,
 		})
 	}
 	return Result{}
@@ -617,7 +624,7 @@ func liesBefore(m *statev1.MissingStep, at *typesv1.Position) bool {
 // completeSkippedEntry completes the new missing step m, if c stands for a source record that spex ingest could not map. It adds the hash
 // and the position by which that record is recognised later. If the record has no time, it is taken to have happened after the source's
 // previous record. The next one will tell until when (updateSkippedEntries).
-func completeSkippedEntry(r *judge.InstanceRecord, m *statev1.MissingStep, c *statev1.Step) {
+func completeSkippedEntry(r *judge.InstanceRecord, m *statev1.MissingStep, c *statev1.Step, level uint32) {
 	if !isSkipped(c) {
 		return
 	}
@@ -629,12 +636,32 @@ func completeSkippedEntry(r *judge.InstanceRecord, m *statev1.MissingStep, c *st
 	}
 	switch own, known := r.Positions.Find(m.Position.GetSource()); {
 	case c.GetEventTime() != 0:
+	case r.Live != nil && level >= feature.UnknownTimes:
+		placeAfterPreviousRecord(r, m)
 	case known:
 		m.From = cmp.Or(own.EventTime, m.From)
 	case r.Live != nil:
 		m.From = cmp.Or(latestEventTime(r, m.Position.GetSource()), m.From)
 	default:
 		m.From = 0
+	}
+}
+
+// placeAfterPreviousRecord sets from when on m, the missing step of a source record without a readable time, may have happened in the live
+// instance of r. Only the earlier records of its mapping bound that: the steps of other reporters may have overtaken it. If those records
+// and the latest step have no times, the arrival of the record dates it.
+func placeAfterPreviousRecord(r *judge.InstanceRecord, m *statev1.MissingStep) {
+	source := m.Position.GetSource()
+	own, known := r.Positions.Find(source)
+	if known && latestEventTime(r, source) == 0 {
+		return
+	}
+	m.From = cmp.Or(own.EventTime, latestRecordTime(r, source))
+	h := &r.Live.History
+	for seq := r.Live.Seq; seq > 1 && h.Has(seq); seq-- {
+		if h.At(seq).EventTime > m.From {
+			m.Seq = seq - 1
+		}
 	}
 }
 

@@ -115,6 +115,35 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 	}
 }
 
+func TestAMissingStepWithAnUnreadableTime(t *testing.T) {
+	const excused, marked = "(lacks) (excused)", "(lacks)"
+	// The scripts play three hours after the steps that they date in seconds.
+	const lent, unknown = "wait; begin; pay t=5s; lend t=10s; ", " id=1 missing=dropped time=unknown"
+	playRentals(t, feature.UnknownTimes, []rentalCase{
+		{"it may have met a deadline", "rental", lent + "return" + unknown + "; wait", excused, "back (lacks)"},
+		{"or one that is reported", "rental", lent + "wait; return" + unknown, excused, "back (lacks)"},
+		{"or the transition timeout", "errand", "wait; begin; pay t=5s; close" + unknown + "; wait", excused, "timeout (lacks)"},
+		{"it may precede a stored step", "rental", "begin; close t=20s; pay" + unknown, excused, "close (lacks)"},
+		{"also for a learned model", "sealed", "begin; close t=20s; judge; pay" + unknown, excused, "close (lacks)"},
+		{"it may precede an old step", "rental", "wait; pay" + unknown + "; begin; close t=20s", excused, ""},
+		{"it may precede a new step", "rental", lent + "return" + unknown + "; close t=190m", excused, ""},
+		{"its repair leaves nothing", "rental", lent + "return" + unknown + "; close t=30s; wait; return id=1 t=20s; wait", "", ""},
+		{"nor before a new step", "rental", lent + "return" + unknown + "; close t=190m; wait; return id=1 t=20s; wait", "", ""},
+		{"nor after a stored step", "rental", "begin; close t=20s; pay" + unknown + "; pay id=1 t=10s", "", ""},
+		{"its repair shows that it was late", "rental", lent + "return" + unknown + "; wait; return id=1 t=2h; wait", "back", ""},
+		{"it explains no other deadline", "rental", lent + "charge" + unknown + "; wait", "back " + marked, ""},
+		{"nor one that begins later", "rental", "begin; pay t=5s; return" + unknown + "; wait; lend t=3h; wait", "back " + marked, ""},
+		{"it explains one step", "rental", "begin; pay t=5s; return t=20s; return t=30s; lend" + unknown, "return " + excused, ""},
+		{"a step without a time is dated by its arrival", "rental", lent + "return missing=refused; wait", "back " + marked, ""},
+
+		{"a bad record is overtaken by a program", "rental", "begin; close t=20s; pay at=log/1 record=bad", excused, "close (lacks)"},
+		{"after a good record", "rental", "begin; charge n=1 at=log/1 db=1 t=5s; close t=20s; pay at=log/2 record=bad", excused, "close (lacks)"},
+		{"it follows the records before it", "rental", "begin; close at=log/1 db=1 t=20s; pay at=log/2 record=bad", "close " + marked, ""},
+		{"its source has no times", "rental", "begin; pay at=log/1; lend at=log/2; wait; return at=log/3 record=bad", "back " + marked, ""},
+		{"a bad record may have met a deadline", "rental", lent + "charge n=1 t=2h; return at=log/1 record=bad; wait", excused, "back (lacks)"},
+	})
+}
+
 // The program calls the states new and paid "fresh" and "settled". It loses a step, reports another, and then does nothing.
 func TestAStateWithItsOwnNameTimesOutAfterAMark(t *testing.T) {
 	for _, tt := range []struct {

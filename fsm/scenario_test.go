@@ -540,7 +540,8 @@ func observedText(effect typesv1.Effect, kind typesv1.StepKind, o Outcome, judge
 // TestOrderScenarios runs testdata/order, whose lines are those of testdata/observe. `t=2s` is an event time, counted from the
 // beginning of the scenario, and `db=1` makes it the time of a commit in that database, unless `commit=3s` gives that. `doubt=20s`
 // is the doubt about the time, and `by=a pid=1` the replica and its process, and `v=1` the version of a row.
-// With `missing=refused`, the shard only hears that the step is missing.
+// With `missing=refused`, the shard only hears that the step is missing, and with `time=unknown` that its time is unreadable.
+// `record=bad` stands for a record of a source that ingest could not map.
 func TestOrderScenarios(t *testing.T) {
 	machinetest.RunScenarios(t, "testdata/order/*.txt", func(s *scenario) {
 		m := NewShard()
@@ -574,7 +575,12 @@ func timedLine(a args, m *Shard) *statev1.Command {
 		step.Stamp = string(provenance.OfProcess(&typesv1.Sender{Replica: a.Value("by")}, a.Value("pid"), "", nil))
 	}
 	if why := a.Value("missing"); why != "" {
-		return &statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: cmd.GetStep(), Missing: why, Several: a.Value("several") != ""}}}
+		mark := &statev1.RefuseStep{Step: cmd.GetStep(), Missing: why, Several: a.Value("several") != ""}
+		mark.TimeUnknown = a.Value("time") == "unknown"
+		return &statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: mark}}
+	}
+	if a.Value("record") == "bad" {
+		cmd.GetStep().GetObservation().Reading = &typesv1.Reading{Skipped: true}
 	}
 	if o := cmd.GetStep().GetObservation(); a.Value("db") != "" {
 		o.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, Database: uint32(a.Number("db"))}

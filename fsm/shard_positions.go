@@ -228,14 +228,21 @@ func latestEventTime(r *judge.InstanceRecord, source string) (at int64) {
 	if r == nil {
 		return 0
 	}
+	at = latestRecordTime(r, source)
+	if in := r.Live; in != nil && in.History.Has(in.Latest()) {
+		last := in.History.At(in.Latest())
+		at = max(at, min(last.EventTime, last.Time))
+	}
+	return at
+}
+
+// latestRecordTime returns the latest event time that the identifier of r has seen in a record of any source with the same mapping as the
+// given source. It is 0 if there is none.
+func latestRecordTime(r *judge.InstanceRecord, source string) (at int64) {
 	for _, p := range r.Positions.All() {
 		if p.EventTime > at && sameMapping(p.Source, source) {
 			at = p.EventTime
 		}
-	}
-	if in := r.Live; in != nil && in.History.Has(in.Latest()) {
-		last := in.History.At(in.Latest())
-		at = max(at, min(last.EventTime, last.Time))
 	}
 	return at
 }

@@ -78,3 +78,17 @@ func TestATypedStepOfThePast(t *testing.T) {
 	s.says("instance transition l return --event-time 90m", 0)
 	s.says("deviations --fail-on-deviation --spec loan", 1, `"back" is overdue`)
 }
+
+// A step whose time Spex cannot keep may have met a deadline, whenever it arrives.
+func TestARefusedStepWithAnImpossibleTimeHasNone(t *testing.T) {
+	s, c := typedSession(t)
+	s.says("instance init loan l", 0)
+	s.says("instance transition l lend --event-time 3h", 0)
+	impossible := client.WithEventTime(serverEpoch.AddDate(5000, 0, 0))
+	if _, err := c.Transition(t.Context(), "l", "return", "", client.WithRequestID("r"), impossible); err == nil {
+		t.Fatal("the step is not refused")
+	}
+	s.says("deviations --fail-on-deviation --spec loan", 0)
+	s.says("instance transition l return --request-id r --event-time 90m", 0)
+	s.says("deviations --fail-on-deviation --spec loan", 1, `"back" is overdue`)
+}

@@ -282,6 +282,8 @@ const (
 	QuickCounts = 13
 	// TypedSteps: a step that a person has typed without an event time is dated by its arrival.
 	TypedSteps = 13
+	// UnknownTimes: a missing step whose time is unreadable may have happened before the steps that are stored.
+	UnknownTimes = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -69,10 +69,10 @@ func (c *commit) lost(m *mapping.Mapper, f *mapping.Fact, key uint64, n net) []*
 	if f.Kind != mapping.Once {
 		return nil
 	}
-	marks := m.LostFacts(f, n.After, c.now())
+	marks := m.LostFacts(f, n.After, c.record.Time, c.now())
 	for _, mark := range marks {
 		mark.Once = &typesv1.Once{Key: key}
-		if mark.EventTime == nil || !n.Inserted && m.KeptTime(f, n.Before, n.After) {
+		if !n.Inserted && m.KeptTime(f, n.Before, n.After) {
 			mark.EventTime = timestamppb.New(c.record.Time)
 		}
 	}
@@ -81,7 +81,7 @@ func (c *commit) lost(m *mapping.Mapper, f *mapping.Fact, key uint64, n net) []*
 
 // lostDeletion returns the marks for a deleted row whose step could not be mapped.
 func (c *commit) lostDeletion(m *mapping.Mapper, f *mapping.Fact, key uint64, n net) []*request {
-	marks := c.takenBack(f, key, c.goingOn(m, m.LostFacts(f, n.Before, c.then())))
+	marks := c.takenBack(f, key, c.goingOn(m, m.LostFacts(f, n.Before, c.record.Time, c.then())))
 	for _, mark := range marks {
 		mark.Reading = &typesv1.Reading{Skipped: true}
 	}

@@ -40,6 +40,17 @@ func TestASkippedRowMarksItsInstanceUnderTheKeyOfItsStep(t *testing.T) {
 	}
 }
 
+func TestARowWithAnUnreadableTimeHasAMarkWithoutOne(t *testing.T) {
+	r := newRig(t, strings.Replace(shop, `'"pay"', data:`, `'"pay"', time: e.after.at, data:`, 1))
+	r.must(r.joiner.Load(t.Context(), r.world, nil))
+	r.begin()
+	r.set("payments", 7, row{"status": "done", "order_id": 1, "at": "soon"})
+	r.deliver()
+	if len(r.lost) != 1 || r.lost[0].EventTime != nil {
+		t.Errorf("the marks are %v, want one without a time", r.lost)
+	}
+}
+
 func TestWhichRowsWithAnUnknownValueMarkTheirInstance(t *testing.T) {
 	const (
 		text = `

@@ -2,6 +2,7 @@ package mapping
 
 import (
 	"slices"
+	"time"
 
 	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
@@ -145,8 +146,7 @@ func (p *Mapper) markOf(s *Step, r *source.Record, unknown *vocabulary) *spexv1.
 func (p *Mapper) dateMark(mark *spexv1.TransitionRequest, s *Step, r *source.Record) {
 	p.err = nil
 	p.date(mark, s, r)
-	doubtful := mark.EventTime == nil || mark.Reading.GetFallbackTime() != 0
-	if doubtful && r.Database != 0 {
+	if mark.Reading.GetFallbackTime() != 0 && r.Database != 0 {
 		mark.EventTime = timestampOf(r.Time)
 	}
 	mark.Reading = &typesv1.Reading{Skipped: true}
@@ -199,11 +199,12 @@ func (p *Mapper) identifyMark(mark *spexv1.TransitionRequest, i int, s *Step, r 
 	mark.RequestId = p.requestOfStep(event, i, afterMark || p.hasStepOf(mark.Id))
 }
 
-// LostFacts returns a mark for each instance to which a row leads. The marks have neither a position nor a Once.
-func (p *Mapper) LostFacts(f *Fact, row jsonrecords.Value, find Lookup) (marks []*spexv1.TransitionRequest) {
+// LostFacts returns a mark for each instance to which a row leads. The marks have neither a position nor a Once. The time of the
+// commit dates them if the fact has no time of its own. If its own time is unreadable, they have none.
+func (p *Mapper) LostFacts(f *Fact, row jsonrecords.Value, commit time.Time, find Lookup) (marks []*spexv1.TransitionRequest) {
 	p.record, p.err = expr.Record{JSON: `{"after":` + row + f.sourceField()}, nil
 	p.eachJoined(f.Step, find, func() {
-		mark := p.markOf(f.Step, &source.Record{Kind: source.Change}, nil)
+		mark := p.markOf(f.Step, &source.Record{Kind: source.Change, Time: commit}, nil)
 		p.err = nil
 		if mark != nil && !slices.ContainsFunc(marks, func(o *spexv1.TransitionRequest) bool { return Same(o, mark) }) {
 			marks = append(marks, mark)

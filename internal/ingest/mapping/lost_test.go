@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spexio/spex/internal/ingest/source"
 )
@@ -46,5 +47,20 @@ func TestOneMarkForEachStepOfASkippedRecord(t *testing.T) {
 		if got := strings.Join(marks, " "); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestACommitDoesNotDateAMarkWhoseTimeIsUnreadable(t *testing.T) {
+	const step = `{spec: book, id: e.id, action: '"lend"', time: e.at}`
+	m, err := Parse("m.yaml", []byte("name: m\nsource: {jsonl: {file: log}}\nsteps: ["+step+"]"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := m.NewMapper()
+	if _, err := p.Map(&source.Record{JSON: `{"id": "a", "at": "soon"}`, Database: 1, Time: time.Unix(1700000000, 0)}); err == nil {
+		t.Fatal("the record is not bad")
+	}
+	if marks := p.TakeLost(); len(marks) != 1 || marks[0].EventTime != nil {
+		t.Errorf("the marks are %v, want one without a time", marks)
 	}
 }

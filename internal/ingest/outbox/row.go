@@ -56,9 +56,12 @@ func (w *row) decode(text, namespace string) {
 	}
 	w.Ready = source.Ready{Step: salvage(text), Refusal: w.malformed.Error()}
 	foreign := cmp.Or(w.Step.Namespace, namespace) != namespace
-	if foreign || spec.CheckIdentifier("id", w.Step.Id) != nil {
+	switch {
+	case foreign || spec.CheckIdentifier("id", w.Step.Id) != nil:
 		w.Step = nil
-	} else if !w.created.IsZero() {
+	case w.created.IsZero():
+		w.Step.EventTime = cmp.Or(w.Step.EventTime, requestjson.UnknownTime())
+	default:
 		w.complete()
 	}
 }

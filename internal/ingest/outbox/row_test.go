@@ -10,6 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/internal/node/accounts"
+	"github.com/spexio/spex/internal/wire/lost"
 )
 
 var noon = time.Date(2026, 3, 14, 12, 0, 0, 5_007_000, time.UTC)
@@ -46,6 +48,35 @@ func TestWhatARowBecomes(t *testing.T) {
 		if step != tt.step || !strings.Contains(w.Refusal, tt.reason) || (w.Refusal == "") != (tt.reason == "") {
 			t.Errorf("%.80s: step %q, reason %q", tt.text, step, w.Refusal)
 		}
+	}
+}
+
+func TestTheTimeOfAMalformedRow(t *testing.T) {
+	const unknown, created = "unknown", "12:00"
+	for text, want := range map[string]string{
+		`{"id": "a", "action": "pay", "event_time": "yesterday"}`:                         unknown,
+		`{"id": "a", "action": "pay", "eventTime": 1700000000}`:                           unknown,
+		`{"id": "a", "action": "pay", "event_time": ""}`:                                  unknown,
+		`{"id": "a", "action": "pay", "EventTime": "2026-03-14T09:00:00Z"}`:               unknown,
+		`{'id': 'a', 'action': 'pay', 'event_time': '2026-03-14T09:00:00Z'}`:              unknown,
+		`{"id": "a", "action": "pay", "da`:                                                unknown,
+		`{"id": "a", "action": "pay", "state": "x", "eventTime": "2026-03-14T09:00:00Z"}`: "09:00",
+		`{"id": "a", "action": "pay", "state": "x", "event_time": null}`:                  created,
+		`{"id": "a", "action": "pay", "state": "x", "data": {"event_time": "x"}}`:         created,
+		`{'id': 'a', 'action': 'pay'}`:                                                    created,
+		`"{\"id\":\"a\",\"action\":\"pay\"}"`:                                             created,
+	} {
+		mark := accounts.MarkOfDropped("default", lost.Name(rowOf(1, noon, text).Step), nil)
+		got := time.Unix(0, mark.Step.EventTime).UTC().Format("15:04")
+		if mark.TimeUnknown {
+			got = unknown
+		}
+		if got != want {
+			t.Errorf("%s: the time is %s, want %s", text, got, want)
+		}
+	}
+	if w := rowOf(1, time.Time{}, `{"id": "a", "action": "pay"}`); !accounts.MarkOfDropped("default", lost.Name(w.Step), nil).TimeUnknown {
+		t.Error("a row with an impossible created_at has a time")
 	}
 }
 

@@ -74,7 +74,8 @@ func MarkOfDropped(namespace string, m *spexv1.MissingStep, specs []string) *sta
 	return mark
 }
 
-// markOf completes a step, and leaves out what is malformed. It returns nil if no instance can have had the step.
+// markOf completes a step, and leaves out what is malformed. It returns nil if no instance can have had the step. at is nil or the Unix
+// epoch for a step without an event time, whose arrival dates it. Any other value that is no possible time leaves the time unknown.
 func markOf(namespace, id string, step *statev1.Step, at *timestamppb.Timestamp, reason string, hasNegative bool) *statev1.RefuseStep {
 	usable := step.Action == "" || step.Action == spec.Initialisation || spec.CheckAction("action", step.Action) == nil
 	if !usable || spec.CheckNamespace("namespace", namespace) != nil || spec.CheckIdentifier("id", id) != nil {
@@ -86,9 +87,10 @@ func markOf(namespace, id string, step *statev1.Step, at *timestamppb.Timestamp,
 	if at.IsValid() && at.Seconds > 0 && at.AsTime().Before(time.Unix(0, math.MaxInt64)) {
 		step.EventTime = at.AsTime().UnixNano()
 	}
+	hasTime := at.GetSeconds() != 0 || at.GetNanos() != 0
 	step.Key = &statev1.Key{Namespace: strings.Clone(namespace), Id: strings.Clone(id)}
 	step.Action, step.RequestId = strings.Clone(step.Action), strings.Clone(step.RequestId)
-	return &statev1.RefuseStep{Step: step, Missing: reason, HasNegative: hasNegative}
+	return &statev1.RefuseStep{Step: step, Missing: reason, HasNegative: hasNegative, TimeUnknown: hasTime && step.EventTime == 0}
 }
 
 // Marks tells the shards of steps that have not reached them. It is safe for concurrent use.

@@ -1384,7 +1384,9 @@ type RefuseStep struct {
 	// From feature level 12 on, with missing: the step may stand for several equal ones.
 	Several bool `protobuf:"varint,4,opt,name=several,proto3" json:"several,omitempty"`
 	// Likewise: the data of the step, which the command lacks, has a negative number.
-	HasNegative   bool `protobuf:"varint,5,opt,name=has_negative,json=hasNegative,proto3" json:"has_negative,omitempty"`
+	HasNegative bool `protobuf:"varint,5,opt,name=has_negative,json=hasNegative,proto3" json:"has_negative,omitempty"`
+	// From feature level 13 on, with missing: the step has an event time that nobody can read, so it may have happened at any time so far.
+	TimeUnknown   bool `protobuf:"varint,6,opt,name=time_unknown,json=timeUnknown,proto3" json:"time_unknown,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1450,6 +1452,13 @@ func (x *RefuseStep) GetSeveral() bool {
 func (x *RefuseStep) GetHasNegative() bool {
 	if x != nil {
 		return x.HasNegative
+	}
+	return false
+}
+
+func (x *RefuseStep) GetTimeUnknown() bool {
+	if x != nil {
+		return x.TimeUnknown
 	}
 	return false
 }
@@ -7780,14 +7789,15 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04kind\"m\n" +
 	"\rSetWatermarks\x12*\n" +
 	"\x03set\x18\x01 \x03(\v2\x18.spex.state.v1.WatermarkR\x03set\x120\n" +
-	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"\xbb\x01\n" +
+	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"\xde\x01\n" +
 	"\n" +
 	"RefuseStep\x12'\n" +
 	"\x04step\x18\x01 \x01(\v2\x13.spex.state.v1.StepR\x04step\x12-\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.spex.types.v1.ReasonR\x06reason\x12\x18\n" +
 	"\amissing\x18\x03 \x01(\tR\amissing\x12\x18\n" +
 	"\aseveral\x18\x04 \x01(\bR\aseveral\x12!\n" +
-	"\fhas_negative\x18\x05 \x01(\bR\vhasNegative\"E\n" +
+	"\fhas_negative\x18\x05 \x01(\bR\vhasNegative\x12!\n" +
+	"\ftime_unknown\x18\x06 \x01(\bR\vtimeUnknown\"E\n" +
 	"\fCountRecords\x125\n" +
 	"\x06counts\x18\x01 \x03(\v2\x1d.spex.state.v1.CountedRecordsR\x06counts\"\xa2\x02\n" +
 	"\x0eCountedRecords\x12\x1c\n" +
