@@ -75,7 +75,10 @@ func (r reader) read(catalog *fsm.Catalog, most int, now time.Time) *spexv1.List
 		case e.Kind != ledger.Unchecked:
 			listed = append(listed, e)
 		case len(e.Recent) > 0 && e.Rule == "":
-			resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.ImpossibleTime, Spec: e.Spec, Count: e.Count, Example: r.occurrence(e.Recent[0]), Occurrences: r.cases(e)})
+			resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{
+				Kind: triage.ImpossibleTime, Spec: e.Spec, Count: e.Count, Example: r.occurrence(e.Recent[0]), Occurrences: r.cases(e),
+				FirstTime: triage.Timestamp(e.First.GetTime()),
+			})
 		case e.Rule != "":
 			resp.BlindSpots = append(resp.BlindSpots, triage.UncheckedPart(e, int(req.GetOccurrences()), r.occurrence))
 		}

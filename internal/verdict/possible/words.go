@@ -1,7 +1,9 @@
 package possible
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -9,32 +11,49 @@ import (
 	"github.com/spexio/spex/internal/verdict/missingstep"
 )
 
+const sendVersions = "Send the version of the database row with each step, so that Spex knows their order."
+
 // orderWords has two sentences for each reason why the order of steps is unknown: the explanation, and the one thing that would decide it.
 var orderWords = map[string]struct{ why, remedy string }{
 	CloseSteps: {
-		"The steps are correct in another order, and two processes have dated them too closely to prove one.",
-		"To decide it, send the row's version with each step.",
+		"The steps would be correct in another order, and two processes took them too close together to tell which came first.",
+		sendVersions,
 	},
 	SameVersion: {
-		"The steps are correct in another order, and have the same version.",
-		"To decide it, send the version that the update returns, and not one that follows from an earlier read.",
+		"The steps would be correct in another order, and they have the same row version.",
+		"Send the row version that the update returns, and not one that you compute from an earlier read.",
 	},
 	TwoReporters: {
-		"The steps are correct in another order, and nothing proves an order between a source and another reporter.",
-		"To decide it, let one reporter tell both steps.",
+		"The steps would be correct in another order, and they came by different ways, so Spex cannot tell which came first.",
+		"Report both steps in the same way, such as through one outbox.",
 	},
 	Clocks: {
-		"The steps are correct in another order, and a clock may be wrong by enough to explain their times.",
-		"To decide it, synchronise the clocks, and lower clock_tolerance to how far they still differ.",
+		"The steps would be correct in another order, and a wrong clock could explain their times.",
+		"Synchronise the clocks, and lower clock_tolerance to the difference that remains.",
 	},
 	SourceClock: {
-		"The steps are correct in the order of their arrival, and the times of a source may be wrong by its clock_skew, by default 5 minutes.",
-		"To decide it, set clock_skew in the mapping to how far its times may be wrong.",
+		"The steps are correct in the order in which they arrived, and the times of their source may be wrong by up to its clock_skew.",
+		"Set clock_skew in the mapping to how far its times can really be wrong; the default is 5 minutes.",
 	},
 	SearchLimit: {
-		"Many steps may have had another order, and Spex has given up the search for a correct one.",
-		"To decide it, send the row's version with each step.",
+		"The steps may be correct in another order, but there were too many orders to try.",
+		sendVersions,
 	},
+}
+
+const compareRecords = "Compare the instance with your own records, and mark this known if it is correct."
+
+// missingRemedies has the remedy for the reasons for which missingstep.Cure is not the first thing to do, or is more than one sentence.
+var missingRemedies = map[string]string{
+	missingstep.TooLate:   "Send steps sooner, give each an event time, and use 'model: specification'.",
+	missingstep.Restore:   "Send the steps since the backup again, from your own records and with their original times.",
+	missingstep.Adoption:  "Compare the instance with your own records, or, if it is new, report its beginning ('begins' in a mapping).",
+	missingstep.Rollout:   "Compare the instance with your own records, and end the rollout once only one release is running.",
+	missingstep.Gap:       compareRecords,
+	missingstep.Mock:      compareRecords,
+	missingstep.Migration: compareRecords,
+	missingstep.Unseen:    compareRecords,
+	missingstep.Repeated:  "Set REPLICA IDENTITY FULL on the table, and run 'spex ingest --read-again'.",
 }
 
 // InWords returns a copy of a possible deviation of a specification, with the fields for people that are not stored: its id, title,
@@ -46,19 +65,13 @@ func InWords(spec string, d *Deviation) *Deviation {
 	if words, ofOrder := orderWords[d.Reason]; ofOrder {
 		d.Why, d.Remedy = words.why, words.remedy
 		if d.Reason == Clocks && (d.Kind == ledger.Overdue || d.Kind == ledger.Timeout) {
-			d.Why = "The step may have been in time, since a clock may be wrong by enough to explain its delay or its order."
+			d.Why = "The step may have been in time, because a wrong clock could explain the delay."
 		}
 		return d
 	}
 	d.Why = fmt.Sprintf("A step that could explain it %s.", missingstep.Why(d.Reason))
-	switch cure := missingstep.Cure(d.Reason); {
-	case d.Reason == missingstep.TooLate:
-		d.Remedy = fmt.Sprintf("To decide it for further instances, %s.", cure)
-	case key.Cause() > 0 && d.Reason != missingstep.LostCommit:
-		d.Remedy = fmt.Sprintf("To decide it from now on, %s.", cure)
-	default:
-		d.Remedy = fmt.Sprintf("To decide it, %s.", cure)
-	}
+	cure := missingstep.Cure(d.Reason)
+	d.Remedy = cmp.Or(missingRemedies[d.Reason], strings.ToUpper(cure[:1])+cure[1:]+".")
 	return d
 }
 

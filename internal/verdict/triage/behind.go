@@ -27,7 +27,7 @@ func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest
 		if !w.CatchingUp && (!still && w.WaitsFor == "" && now.Sub(at) <= behindBy || req.GetUntil() != nil && !req.GetUntil().AsTime().After(at)) {
 			continue
 		}
-		b := &spexv1.BlindSpot{Kind: SourceBehind, Spec: w.Spec, Source: w.Source, Since: Timestamp(w.Until)}
+		b := &spexv1.BlindSpot{Kind: SourceBehind, Spec: w.Spec, Source: w.Source, Since: Timestamp(w.Until), FirstTime: Timestamp(w.Until)}
 		why := fmt.Sprintf("the source %q is behind, and deadlines wait for it.", w.Source)
 		if still {
 			why = fmt.Sprintf("the source %q is behind or stopped, and deadlines wait for it. If it is gone for good, see 'spex ingest release'.", w.Source)
@@ -127,6 +127,7 @@ func (f ListInput) timeSpots(spec string, req *spexv1.ListDeviationsRequest) (li
 	impossible := &spexv1.BlindSpot{Kind: ImpossibleTime, Spec: spec, Where: "impossible_time"}
 	for _, b := range f.BlindSpots {
 		if b.Kind == ImpossibleTime && b.Spec == spec {
+			addFirstTime(impossible, b, impossible.Count == 0)
 			impossible.Occurrences = newestCases(impossible.Occurrences, b.Occurrences)
 			if impossible.Count += b.Count; nanos(b.Example.GetTime()) > nanos(impossible.Example.GetTime()) {
 				impossible.Example, impossible.LastTime = b.Example, b.Example.GetTime()

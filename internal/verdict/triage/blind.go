@@ -164,7 +164,7 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 		case last == nil:
 			add(NoSteps, c.Spec, 0, "No step has been checked yet.")
 		case c.Steps == 0, req.GetSince() == nil && req.GetUntil() == nil && now.Sub(last.AsTime()) > maxQuietTime:
-			add(NoSteps, c.Spec, 0, "The last step came at %s.", last.AsTime().Format("2006-01-02 15:04:05Z"))
+			add(NoSteps, c.Spec, 0, "The last step came at %s.", last.AsTime().Format("2006-01-02 15:04:05Z")).FirstTime = last
 		}
 		var older uint64
 		for _, b := range f.BlindSpots {
@@ -181,7 +181,7 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 				wording.Count(older, "running instance")).Where = fmt.Sprintf("spec_version != %d && !terminal", newest.Number)
 		}
 		if c.LastStepTime != nil && newest.Learning {
-			add(Learning, c.Spec, 0, "Its model still learns, and takes most steps for right: see 'spex model seal'.")
+			add(Learning, c.Spec, 0, "The model is still learning, so it accepts most steps without checking them: see 'spex model seal'.")
 		}
 		for _, r := range newest.Definition.GetRules() {
 			listed := slices.ContainsFunc(unchecked, func(b *spexv1.BlindSpot) bool {

@@ -40,7 +40,7 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 		b.Kind, b.Reporter, b.Reason = Refused, e.Reporter, name
 	case outcome == ledger.LostCommit:
 		b.Kind, b.Reporter = LostCommit, e.Reporter
-	case sourceLosses[name].did != "":
+	case sourceLosses[name] != "":
 		b.Kind, b.Reporter, b.Reason = SourceLost, e.Reporter, name
 	case droppedTexts[name] != "", name == OrderUnknown, name == LacksStep, name == ShardLost:
 		b.Kind = name
@@ -52,7 +52,7 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 	if outcome.IsRefusal() && e.Withdrawn > 0 && len(e.Runs) == 0 { // the last step may have been judged since
 		last = lastOpenRefusal(e)
 	}
-	b.Example.Time = Timestamp(last)
+	b.Example.Time, b.FirstTime = Timestamp(last), Timestamp(firstCase(e))
 	for _, step := range e.Awaited {
 		if outcome.IsRefusal() && time.Unix(0, step.At).After(settled) {
 			b.Instances++
@@ -70,6 +70,28 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 	return b
 }
 
+// firstCase returns when the first of the records or requests arrived that the entry of an outcome counts, in Unix nanoseconds. It returns
+// 0 if the entry no longer has that time.
+func firstCase(e *ledger.Entry) int64 {
+	switch {
+	case e.Count == 1:
+		return e.Last
+	case len(e.Awaited) > 0 && uint64(len(e.Awaited))+e.Withdrawn == e.Count:
+		return e.Awaited[0].At
+	case len(e.Recent) > 0 && uint64(len(e.Recent)) == e.Count:
+		return e.Recent[len(e.Recent)-1].GetTime()
+	}
+	return 0
+}
+
+// addFirstTime makes sum.FirstTime the earlier one of sum and part. isFirst is set if sum has no cases yet. The time of a sum is unknown
+// if that of any part is.
+func addFirstTime(sum, part *spexv1.BlindSpot, isFirst bool) {
+	if isFirst || nanos(part.FirstTime) < nanos(sum.FirstTime) {
+		sum.FirstTime = part.FirstTime
+	}
+}
+
 // lastOpenRefusal returns when the newest refused step arrived that has not been sent again, in Unix nanoseconds, or 0 if the entry cannot
 // tell.
 func lastOpenRefusal(e *ledger.Entry) int64 {
@@ -83,7 +105,7 @@ func lastOpenRefusal(e *ledger.Entry) int64 {
 var droppedTexts = map[string]string{
 	OutOfOrder:    "Ingest has dropped %s that came after later ones or had a used position: put the records in order, and see 'spex ingest --read-again'.",
 	TooLate:       "Spex has not checked %s that arrived too late to be put in order: send steps sooner, give each an event time, and use 'model: specification'.",
-	DataDiffers:   "A service and a source have told of %s with different data. Spex has checked the values of only one of them: let both send the same.",
+	DataDiffers:   "A service and a source have reported %s with different data. Spex has checked the values of only one of them.",
 	Dropped:       "Clients have dropped %s, for example because a queue was full. If a client has not named their instances, these may seem to deviate.",
 	MaybeErased:   "Ingest has dropped %s that may be of erased instances.",
 	MaybeRepeated: "Ingest has dropped %s whose rows may have counted before: set REPLICA IDENTITY FULL on their table.",
@@ -93,17 +115,16 @@ var droppedTexts = map[string]string{
 	Unaccounted:   "Spex cannot say what became of %s.",
 }
 
-// sourceLosses has the wording for blind spots of the kind SourceLost, by reason: what the source did, the noun for what is counted, and
-// the remedy.
-var sourceLosses = map[string]struct{ did, noun, remedy string }{
-	ledger.Gap.String():            {"had %s", "gap", ""},
-	ledger.BadRecord.String():      {"skipped %s", "record", mendRecords},
-	ledger.RefusedRecord.String():  {"had %s refused", "step", mendRecords},
-	ledger.Incomplete.String():     {"read %s only in part", "record", ""},
-	ledger.Edited.String():         {"seen %s to rows that were counted before", "change", ""},
-	ledger.UnknownValue.String():   {"read %s with a value that no step of its mapping knows", "record", "Restart ingest after you have changed the mapping; for a file or a topic, with --read-again."},
-	ledger.RivalColumn.String():    {"read %s with a guessed column", "case", "A replay of the same log with the right option clears this line. If the guess was wrong, give another --prefix, and mark the deviations of the first replay as fixed."},
-	ledger.NoEarlierState.String(): {"read %s of unknown instances without the state before", "update", "Set REPLICA IDENTITY FULL on the table."},
+// sourceLosses says what the source of a blind spot of the kind SourceLost did, by reason. %s stands for the amount, as in "3 records".
+var sourceLosses = map[string]string{
+	ledger.Gap.String():            "had %s",
+	ledger.BadRecord.String():      "skipped %s",
+	ledger.RefusedRecord.String():  "had %s refused",
+	ledger.Incomplete.String():     "read %s only in part",
+	ledger.Edited.String():         "seen %s to rows that were counted before",
+	ledger.UnknownValue.String():   "read %s with a value that no step of its mapping knows",
+	ledger.RivalColumn.String():    "read %s with a guessed column",
+	ledger.NoEarlierState.String(): "read %s of unknown instances without the state before",
 }
 
 // IsNews reports whether users are notified of a blind spot, which they are if it is a loss (see IsLoss), a possible deviation, or a
@@ -122,8 +143,6 @@ func IsLoss(b *spexv1.BlindSpot) bool {
 	}
 	return false
 }
-
-const mendRecords = "Mend the records or the mapping. For a file or a topic, 'spex ingest --read-again' then clears this line."
 
 // refusalTexts says why steps were refused.
 var refusalTexts = map[typesv1.Reason]string{
@@ -157,6 +176,9 @@ func (f ListInput) outcomeSums() []*spexv1.BlindSpot {
 			continue
 		}
 		sum := sumOf(part)
+		if part.Total > 0 {
+			addFirstTime(sum, part, sum.Total == 0)
+		}
 		sum.Total, sum.Count, sum.Instances = sum.Total+part.Total, sum.Count+part.Count, sum.Instances+part.Instances
 		sum.Occurrences = newestCases(sum.Occurrences, part.Occurrences)
 		addTimeline(sum, part)
@@ -168,7 +190,7 @@ func (f ListInput) outcomeSums() []*spexv1.BlindSpot {
 	}
 	for _, part := range lossesInWatermarks(f.Watermarks) {
 		if sum := sumOf(part); sum.Total < part.Total { // otherwise the ledger already includes these counts
-			sum.Total, sum.Example, sum.Text = part.Total, part.Example, part.Text
+			sum.Total, sum.Example, sum.Text, sum.FirstTime = part.Total, part.Example, part.Text, part.FirstTime
 		}
 	}
 	for _, sum := range sums {
@@ -241,8 +263,8 @@ func describeOutcome(b *spexv1.BlindSpot) {
 		why := cmp.Or(refusalTexts[typesv1.Reason(typesv1.Reason_value["REASON_"+name])], "the error was "+name)
 		b.Text = fmt.Sprintf("Spex has refused %s from %s: %s.", wording.Count(b.Count, "step"), b.Reporter, why)
 	case SourceLost:
-		words, detail := sourceLosses[b.Reason], b.Text
-		did := fmt.Sprintf(words.did, wording.Count(b.Count, words.noun))
+		detail := b.Text
+		did := fmt.Sprintf(sourceLosses[b.Reason], wording.Count(b.Count, specialGuide(b.Kind, b.Reason).unit))
 		b.Text = fmt.Sprintf("The source %q has %s, last at %s", cmp.Or(b.Source, b.Reporter), did, b.LastTime.AsTime().Format("2006-01-02 15:04:05Z"))
 		switch {
 		case detail == "":

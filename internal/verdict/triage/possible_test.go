@@ -79,7 +79,7 @@ func TestAKnownPossibleDeviationHidesNoOther(t *testing.T) {
 	}
 	line := resp.BlindSpots[0]
 	got := fmt.Sprintln(line.Kind, line.Count, line.Instances, line.Example.Instance, line.Text, line.Remedy, line.Where)
-	for _, want := range []string{"order_unknown 3 3 o-3 ", "3 instances: cancelled --[charge]-> cancelled.", "too closely", "row's version", line.Id + `" in possible_deviations`} {
+	for _, want := range []string{"order_unknown 3 3 o-3 ", "3 instances: cancelled --[charge]-> cancelled.", "too close together", "version of the database row", line.Id + `" in possible_deviations`} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s lacks %q", got, want)
 		}

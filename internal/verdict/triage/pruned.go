@@ -64,7 +64,6 @@ func (l pruningLoss) explain(b *spexv1.BlindSpot) {
 		b.Text += fmt.Sprintf(" Steps may have come after their instances were pruned, by a prune_timeout of %s.", spec.FormatDuration(l.retention))
 	}
 	if l.recurs() {
-		b.Remedy = "This has happened more than once, so the line does not end with its instances. " +
-			"Raise prune_timeout above the longest pause between two steps, and migrate. Then mark the line fixed, or else known."
+		specialGuide(b.Kind, prunedTotals).describe(b)
 	}
 }

@@ -10,9 +10,6 @@ import (
 // Some blind spots end when their instances finish. But short-lived instances finish all the time, so a blind spot must not end while new
 // instances keep running into the same cause.
 
-// keepsHappeningRemedy ends the remedy of a blind spot whose cause keeps recurring.
-const keepsHappeningRemedy = "This keeps happening, so the line does not end with its instances. You can mark it fixed once the cause is mended, or known."
-
 // keepsHappening reports whether the cause of an unchecked rule, an unknown past, an impossible time or a possible deviation has struck more
 // than one instance, and nothing shows that it has stopped. A day of steps without a new case shows that, unless a rule is still unchecked
 // in most of its evaluations.
@@ -50,13 +47,4 @@ func ofOneInstance(b *spexv1.BlindSpot) bool {
 	}
 	other := func(o *spexv1.Occurrence) bool { return o.Instance != b.Occurrences[0].Instance }
 	return !slices.ContainsFunc(b.Occurrences, other)
-}
-
-// cureOf returns the advice that stops the cause of a recurring blind spot. It returns "" for an unchecked rule, where the explanation of
-// the example gives that advice.
-func cureOf(b *spexv1.BlindSpot) string {
-	if b.Kind == ImpossibleTime {
-		return checkClocks
-	}
-	return b.Possible.GetRemedy()
 }

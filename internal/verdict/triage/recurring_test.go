@@ -38,7 +38,7 @@ func TestALineWhoseCauseGoesOnOutlivesItsInstances(t *testing.T) {
 			if b.Possible != nil {
 				want = c.possible
 			}
-			if b.State != want || strings.Contains(b.Remedy, keepsHappeningRemedy) != (want == Open) {
+			if b.State != want || strings.Contains(b.Advice, "nothing to do") != (want == Fixed) {
 				t.Errorf("%s: %v, want %s", name, b, want)
 			}
 		}

@@ -44,11 +44,9 @@ func (f ListInput) addRollouts(resp *spexv1.ListDeviationsResponse) {
 		if len(r.Suspended) > 0 {
 			text += " Not checked meanwhile: " + NameSuspended(r.Suspended) + "."
 		}
-		resp.MarkedBlindSpots = append(resp.MarkedBlindSpots, &spexv1.BlindSpot{
-			Id: ledger.IDOf(c.Spec, Rollout), Kind: Rollout, Spec: c.Spec, SpecVersion: v.Number, State: Known, Group: groupSpecification,
-			Text: text, Since: Timestamp(v.Applied.UnixNano()),
-			Remedy: "Run 'spex spec rollout finish' once the old code has stopped, or 'spex spec rollout abort' once the new code has.",
-		})
+		b := rolloutSpot(Rollout, c.Spec, v, text)
+		b.Since = b.FirstTime
+		resp.MarkedBlindSpots = append(resp.MarkedBlindSpots, b)
 	}
 	if open > 0 {
 		resp.Summary.Headline += "; " + wording.Count(open, "rollout") + " open"
@@ -65,10 +63,19 @@ func (f ListInput) endedRollout(spec string) []*spexv1.BlindSpot {
 	v := versions[1]
 	text := fmt.Sprintf("The last rollout has ended. Not checked during it, and for the instances that keep its version %d: %s.",
 		v.Number, NameSuspended(v.Definition.Rollout.Suspended))
-	return []*spexv1.BlindSpot{{
-		Id: ledger.IDOf(spec, Suspended), Kind: Suspended, Spec: spec, SpecVersion: v.Number, State: Known, Group: groupSpecification,
-		Text: text, Where: fmt.Sprintf("spec_version == %d", v.Number), Remedy: "This line ends with the next version.",
-	}}
+	b := rolloutSpot(Suspended, spec, v, text)
+	b.Where = fmt.Sprintf("spec_version == %d", v.Number)
+	return []*spexv1.BlindSpot{b}
+}
+
+// rolloutSpot returns a blind spot of the kind Rollout or Suspended for the rollout version v.
+func rolloutSpot(kind, spec string, v *Version, text string) *spexv1.BlindSpot {
+	b := &spexv1.BlindSpot{
+		Id: ledger.IDOf(spec, kind), Kind: kind, Spec: spec, SpecVersion: v.Number, State: Known, Text: text,
+		FirstTime: Timestamp(v.Applied.UnixNano()),
+	}
+	guideOf(b).describe(b)
+	return b
 }
 
 // NameSuspended joins the names of the rules and timeouts that a rollout suspends into one text. Beyond maxSuspended names, it says "and N

@@ -32,13 +32,13 @@ func drawBlindSpots(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 		if b.GetKind() == triage.NoSteps && resp.GetSummary().GetNothingChecked() { // the last line says so
 			continue
 		}
-		name := b.GetGroup()
-		if !slices.ContainsFunc(triage.Groups(), func(g triage.Group) bool { return g.Name == name }) { // of another release
+		name := b.GetTask()
+		if !slices.ContainsFunc(triage.Tasks(), func(g triage.Task) bool { return g.Name == name }) { // of another release
 			name = ""
 		}
 		groups[name] = append(groups[name], b)
 	}
-	for _, g := range triage.Groups() {
+	for _, g := range triage.Tasks() {
 		draw("NOT CHECKED: "+g.Heading, groups[g.Name])
 	}
 	draw("NOT CHECKED", groups[""])

@@ -1,0 +1,409 @@
+package triage
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/possible"
+	"github.com/spexio/spex/internal/verdict/settle"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// This file has what users read about each kind of blind spot: its title, and what to do about it.
+
+// The values of BlindSpot.Task.
+const (
+	taskWait          = "wait"
+	taskSend          = "send"
+	taskReport        = "report"
+	taskSpecification = "specification"
+	taskAccept        = "accept"
+)
+
+// Task is one of the five things that a user can do about a blind spot. Name is the value of BlindSpot.Task.
+type Task struct{ Name, Heading string }
+
+// Tasks lists the tasks in the order in which lists and the manual show them.
+func Tasks() []Task {
+	return []Task{
+		{taskWait, "Wait, or mend the cluster or source"},
+		{taskSend, "Send the missing steps"},
+		{taskReport, "Change what you report"},
+		{taskSpecification, "Change the specification"},
+		{taskAccept, "Accept the unknown past, once"},
+	}
+}
+
+// Heading returns the heading of the task with a name, or "" if this release does not know the task.
+func Heading(task string) string {
+	for _, t := range Tasks() {
+		if t.Name == task {
+			return t.Heading
+		}
+	}
+	return ""
+}
+
+// The values of BlindSpot.Group, which says whose matter a blind spot is.
+const (
+	groupPossible      = "possible"
+	groupCluster       = "cluster"
+	groupSource        = "source"
+	groupReporter      = "reporter"
+	groupSpecification = "specification"
+	groupWait          = "wait"
+)
+
+var (
+	// conditionMarks are the marks allowed for a blind spot that describes a present condition, such as a source that is behind. A
+	// condition holds or does not, so nobody can call it fixed.
+	conditionMarks = []string{Known}
+	// eventMarks are the marks allowed for a blind spot that counts events, such as refused steps. Events can stop, and come back.
+	eventMarks = []string{Fixed, Known}
+	// repairMarks are the marks allowed if each case needs its own repair. They exclude known, which would hide the next case.
+	repairMarks = []string{Fixed}
+)
+
+// guide says how one kind of blind spot is shown, and what a user can do about it.
+type guide struct {
+	task, group string
+	// marks has the states that a user may give the blind spot. A kind without any ends by itself, or says that the list is not complete.
+	marks []string
+	// title says what was not checked. {rule}, {source} and {reporter} stand for these names.
+	title string
+	// unit is what BlindSpot.Count counts, in the singular, or "" if the kind has no count.
+	unit string
+	// advice is one sentence on what to do. BlindSpot.Remedy is advice followed by more.
+	advice, more string
+}
+
+const (
+	readAgain   = "For a file or a topic, then run 'spex ingest --read-again'."
+	thenMark    = "Then mark this fixed."
+	sendAsItWas = "Give each step its original time and request id, so that Spex can put it in its place and check the later steps again."
+	endsAlone   = "This also counts as fixed once its instances have finished, unless new cases keep coming."
+
+	// The keys of guides that are neither a kind nor a reason.
+	malformedSteps = "malformed"
+	outboxRows     = "outbox"
+	prunedTotals   = "pruned"
+)
+
+// guides has a guide for each kind of blind spot, and for each reason of a possible deviation. Of the guide for its reason, a possible
+// deviation takes only the task: package possible has its words, since instances show them too.
+//
+// A key of two words is a special case of the kind that it begins with, and has the task and the group of that kind.
+var guides = map[string]guide{
+	Held: {
+		task: taskWait, group: groupWait, marks: conditionMarks, title: "steps wait for earlier steps", unit: "step",
+		advice: "Wait for the earlier steps, or find out why they do not arrive.",
+		more:   "Spex holds a step until the cause_timeout of its specification has passed, by default for 10 minutes.",
+	},
+	Pending: {
+		task: taskWait, group: groupWait, title: "steps are still being checked", unit: "step",
+		advice: "Try again in a moment.",
+	},
+	Due: {
+		task: taskWait, group: groupWait, title: "deadlines are still being checked",
+		advice: "Try again in a moment.",
+	},
+	Unsettled: {
+		task: taskWait, group: groupWait, title: "late steps may still change the result",
+		advice: "Try again in a moment.", more: "Spex waits for late steps for at most 5 minutes.",
+	},
+	ShardSilent: {
+		task: taskWait, group: groupCluster, title: "shards did not respond", unit: "shard",
+		advice: "Run 'spex cluster status' to see which nodes are down.", more: "Until all shards respond, the list may lack deviations.",
+	},
+	OldCatalog: {
+		task: taskWait, group: groupCluster, title: "specifications and marks may be out of date",
+		advice: "Run 'spex cluster status' to see why the catalog has no leader.",
+	},
+	Truncated: {
+		task: taskWait, group: groupCluster, title: "too many deviations to list",
+		advice: "Ask for one specification at a time, or give the nodes more memory.",
+	},
+	Upgrade: {
+		task: taskWait, group: groupCluster, title: "an upgrade is not finished",
+		advice: "Upgrade all nodes, and see 'spex cluster upgrade'.", more: "Until then, the list may lack timeouts and lost steps.",
+	},
+	LogAhead: {
+		task: taskWait, group: groupCluster, title: "deadlines are stopped, because a clock was ahead",
+		advice: "Correct the clocks of the nodes, and see 'spex cluster status'.",
+		more:   "Deadlines run again when the real time reaches the time that the wrong clock showed.",
+	},
+	Unaccounted: {
+		task: taskWait, group: groupCluster, marks: eventMarks, title: "Spex lost track of steps", unit: "step",
+		advice: "Please report this as a bug in Spex.",
+	},
+	NoSteps: {
+		task: taskWait, group: groupReporter, marks: conditionMarks, title: "no steps are arriving",
+		advice: "Check that your service or source is running.", more: "If you no longer need the specification, delete it.",
+	},
+	SourceBehind: {
+		task: taskWait, group: groupSource, marks: conditionMarks, title: "source {source} is behind or stopped",
+		advice: "Check that its 'spex ingest' is running, and let it catch up.",
+		more:   "Deadlines wait for the source. If it is gone for good, run 'spex ingest release'.",
+	},
+	SourceLost: {
+		task: taskWait, group: groupSource, marks: conditionMarks, title: "source {source} leaves out records",
+		advice: "Change the source or its mapping, so that ingest can read all records.",
+	},
+	SourceLost + " gap": {
+		marks: eventMarks, title: "source {source} had a gap", unit: "gap",
+		advice: "Look up the cause of the gap in the log of 'spex ingest', and then mark this fixed.",
+		more:   "What happened during a gap cannot be read again. The next gap is listed anew, whatever you mark now.",
+	},
+	SourceLost + " bad_record": {
+		marks: eventMarks, title: "source {source} skipped bad records", unit: "record",
+		advice: "Correct the mapping or the records, which the log of 'spex ingest' names.", more: readAgain,
+	},
+	SourceLost + " refused_record": {
+		marks: eventMarks, title: "steps of source {source} were refused", unit: "step",
+		advice: "Correct the mapping or the records, which the log of 'spex ingest' names.", more: readAgain,
+	},
+	SourceLost + " incomplete": {
+		marks: eventMarks, title: "source {source} read records only in part", unit: "record",
+		advice: "Correct the mapping or the records, which the log of 'spex ingest' names.", more: thenMark,
+	},
+	SourceLost + " edited": {
+		marks: eventMarks, title: "source {source} saw edits of rows that were already counted", unit: "change",
+		advice: "Check that these rows may be edited, since the rules still count their old values.", more: thenMark,
+	},
+	SourceLost + " unknown_value": {
+		marks: eventMarks, title: "source {source} has values that its mapping does not know", unit: "record",
+		advice: "Add the new values to the mapping, and restart 'spex ingest'.", more: "For a file or a topic, restart it with --read-again.",
+	},
+	SourceLost + " rival_column": {
+		marks: eventMarks, title: "a column of source {source} was guessed", unit: "case",
+		advice: "Replay the same log with an option that names the right column.",
+		more:   "If the guess was wrong, give another --prefix, and mark the deviations of the first replay as fixed.",
+	},
+	SourceLost + " no_earlier_state": {
+		marks: eventMarks, title: "source {source} has updates without the state before", unit: "update",
+		advice: "Set REPLICA IDENTITY FULL on the table.", more: thenMark,
+	},
+	SourceLost + " " + outboxRows: {
+		marks: eventMarks, title: "rows of {source} were refused", unit: "row",
+		advice: "Correct each refused row, and set its column 'refused' to NULL to send it again.",
+	},
+
+	LacksStep: {
+		task: taskSend, group: groupReporter, marks: eventMarks, title: "a missing step may explain a fault", unit: "instance",
+		advice: "Send the missing step again, which 'spex instance get' names.", more: sendAsItWas,
+	},
+	Refused: {
+		task: taskSend, group: groupReporter, marks: eventMarks, title: "steps from {reporter} were refused", unit: "step",
+		advice: "Correct the error that Spex returned for each step, and send the step again.", more: sendAsItWas,
+	},
+	Refused + " " + malformedSteps: {
+		marks: eventMarks, title: "steps from {reporter} were refused", unit: "step",
+		advice: "Correct the error that Spex returned for each step, and send the step again.",
+		more:   "Spex may not recognise the corrected steps, so mark this fixed afterwards.",
+	},
+	Dropped: {
+		task: taskSend, group: groupReporter, marks: eventMarks, title: "clients dropped steps", unit: "step",
+		advice: "Find the dropped steps in the logs of your services, and send them again.", more: sendAsItWas,
+	},
+	CauseLost: {
+		task: taskSend, group: groupReporter, marks: eventMarks, title: "steps that were named as causes never arrived", unit: "step",
+		advice: "Send each step under the request id that 'after' named, or correct 'after'.",
+	},
+	BeginningLost: {
+		task: taskSend, group: groupReporter, marks: eventMarks, title: "the first steps of instances are missing", unit: "step",
+		advice: "Report these instances again from their beginnings, with the original times.",
+	},
+	LostCommit: {
+		task: taskSend, group: groupSource, marks: repairMarks, title: "the database of {source} lost commits", unit: "instance",
+		advice: "Repair the instances that 'spex outbox lost' lists, and then mark this fixed.",
+		more:   "You cannot mark it known, because that would hide the next loss.",
+	},
+	Restored: {
+		task: taskSend, group: groupCluster, marks: eventMarks, title: "a restore may have lost steps", unit: "instance",
+		advice: "Send the steps since the backup again, from your own records and with their original times.", more: thenMark,
+	},
+	ShardLost: {
+		task: taskSend, group: groupCluster, marks: eventMarks, title: "steps were lost with a shard", unit: "time",
+		advice: "Send the steps that the histories lack, from your own records and with their original times.",
+		more:   thenMark + " The next loss is listed anew, whatever you mark now.",
+	},
+	missingstep.Skipped: {task: taskSend},
+	missingstep.Cause:   {task: taskSend},
+	missingstep.Lost:    {task: taskSend},
+	missingstep.Restore: {task: taskSend},
+
+	OrderUnknown: {
+		task: taskReport, group: groupReporter, marks: eventMarks, title: "the order of steps is unknown", unit: "instance",
+		advice: "Send the version of the database row with each step, or name its cause with 'after'.",
+	},
+	TooLate: {
+		task: taskReport, group: groupReporter, marks: eventMarks, title: "steps arrived too late to be checked", unit: "step",
+		advice: "Send steps sooner, and give each an event time.",
+		more:   "Spex can put a late step in its place only with 'model: specification'.",
+	},
+	OutOfOrder: {
+		task: taskReport, group: groupSource, marks: eventMarks, title: "ingest dropped steps that were out of order", unit: "step",
+		advice: "Put the records in order, and run 'spex ingest --read-again'.",
+	},
+	ImpossibleTime: {
+		task: taskReport, group: groupReporter, marks: eventMarks, title: "steps have impossible times", unit: "step",
+		advice: "Check the clocks and time zones of the programs that report the steps.", more: endsAlone,
+	},
+	RuleUnchecked: {
+		task: taskReport, group: groupReporter, marks: eventMarks, title: "rule {rule} could not be checked", unit: "time",
+		advice: "Send what the rule needs with every step, or change the rule.", more: thenMark + " " + endsAlone,
+	},
+	RuleUnchecked + " " + prunedTotals: {
+		marks: eventMarks, title: "rule {rule} could not be checked", unit: "time",
+		advice: "Raise prune_timeout above the longest pause between two steps, and migrate the running instances.", more: thenMark,
+	},
+	NeverBegun: {
+		task: taskReport, group: groupReporter, marks: eventMarks, title: "steps of unknown instances were skipped", unit: "step",
+		advice: "Report the beginning of each instance first, or send the state with each step.",
+		more:   "A child row needs the row of its parent.",
+	},
+	MaybeRepeated: {
+		task: taskReport, group: groupSource, marks: eventMarks, title: "ingest dropped steps that may be duplicates", unit: "step",
+		advice: "Set REPLICA IDENTITY FULL on their table.", more: thenMark,
+	},
+	DataDiffers: {
+		task: taskReport, group: groupReporter, marks: eventMarks, title: "steps were reported twice with different data", unit: "step",
+		advice: "Make the service and the source send the same values.", more: thenMark,
+	},
+	RivalColumn: {
+		task: taskReport, group: groupSource, title: "another column would change the result", unit: "case",
+		advice: "Name the right column with an option.",
+	},
+	possible.CloseSteps:   {task: taskReport},
+	possible.SameVersion:  {task: taskReport},
+	possible.TwoReporters: {task: taskReport},
+	possible.Clocks:       {task: taskReport},
+	possible.SourceClock:  {task: taskReport},
+	possible.SearchLimit:  {task: taskReport},
+	missingstep.NoKey:     {task: taskReport},
+	missingstep.NoAction:  {task: taskReport},
+	missingstep.Missed:    {task: taskReport},
+
+	RuleNeverRan: {
+		task: taskSpecification, group: groupSpecification, marks: conditionMarks, title: "rule {rule} has not run yet",
+		advice: "Check the rule's 'action' and 'when', or wait for a step that they match.",
+	},
+	RuleCannotFail: {
+		task: taskSpecification, group: groupSpecification, marks: conditionMarks, title: "rule {rule} cannot fail",
+		advice: "Negate the sum in the rule, since all amounts so far lead away from its limit.",
+	},
+	OlderVersion: {
+		task: taskSpecification, group: groupSpecification, marks: conditionMarks, title: "instances follow an older version", unit: "instance",
+		advice: "Run 'spex spec migrate', or wait until these instances have finished.",
+	},
+	Learning: {
+		task: taskSpecification, group: groupSpecification, marks: conditionMarks, title: "the model is still learning",
+		advice: "Run 'spex model seal' once the model has seen enough correct steps.",
+		more:   "Until then, Spex learns most new steps instead of checking them.",
+	},
+	Rollout: {
+		task: taskSpecification, group: groupSpecification, title: "a rollout is open",
+		advice: "Run 'spex spec rollout finish' once the old code has stopped, or 'spex spec rollout abort' once the new code has.",
+	},
+	Suspended: {
+		task: taskSpecification, group: groupSpecification, title: "some checks were paused during the last rollout",
+		advice: "Run 'spex spec migrate' if instances that began during the rollout are still running.",
+		more:   "Spex lists this until you apply the next version.",
+	},
+
+	Adoption: {
+		task: taskAccept, group: groupReporter, marks: eventMarks, title: "instances were adopted without their earlier steps", unit: "instance",
+		advice: "Mark this fixed to accept that Spex checks these instances only from their adoption on.",
+		more: "A fault that their earlier steps could explain is listed as a possible deviation. " +
+			"If these instances are new, report their beginnings instead: in a mapping, set 'begins'.",
+	},
+	Unseen: {
+		task: taskAccept, group: groupReporter, marks: eventMarks, title: "rules have not seen all steps of some instances", unit: "instance",
+		advice: "Mark this known to accept that rules check these instances only by the steps that Spex has seen.",
+		more: "A fault that the other steps could explain is listed as a possible deviation. " +
+			"If you mark this fixed, it is back with the next such instance.",
+	},
+	MaybeErased: {
+		task: taskAccept, group: groupSource, marks: eventMarks, title: "ingest dropped steps that may be of erased instances", unit: "step",
+		advice: "Mark this fixed if you have erased instances of this source.",
+		more:   "Spex keeps no identifier of an erased instance, so it cannot check these steps.",
+	},
+	missingstep.Mock:      {task: taskAccept},
+	missingstep.Gap:       {task: taskAccept},
+	missingstep.Migration: {task: taskAccept},
+	missingstep.Rows:      {task: taskAccept},
+}
+
+// malformedReasons has the reasons for which a node may refuse a step before any shard sees it.
+var malformedReasons = []string{"invalid_argument", "limit_exceeded", "reserved_name", "feature_level", "permission_denied"}
+
+// Name returns the name under which docs/verdicts.md explains a blind spot: the reason of a possible deviation, and otherwise its kind.
+func Name(b *spexv1.BlindSpot) string { return cmp.Or(b.GetPossible().GetReason(), b.GetKind()) }
+
+// TaskOf returns the name of the task for a result of Name, or "" if this release does not know that name.
+func TaskOf(name string) string { return guides[name].task }
+
+// guideOf returns the guide for a blind spot. It is the zero value for a kind that this release does not know.
+func guideOf(b *spexv1.BlindSpot) guide {
+	switch p := b.GetPossible(); {
+	case p != nil:
+		return guide{
+			task: cmp.Or(TaskOf(p.GetReason()), TaskOf(b.Kind)), group: groupPossible, marks: eventMarks, unit: "instance", advice: p.GetRemedy(),
+			more: "Your own records may show whether these instances are correct. Mark this fixed if it should not happen again, " +
+				"or known if it is harmless.",
+		}
+	case b.Kind == Refused && slices.Contains(malformedReasons, b.Reason):
+		return specialGuide(b.Kind, malformedSteps)
+	case b.Kind == SourceLost && IsLoss(b) && settle.IsOutbox(b.Source):
+		return specialGuide(b.Kind, outboxRows)
+	}
+	return specialGuide(b.Kind, b.Reason)
+}
+
+// specialGuide returns the guide for a special case of a kind, or that of the kind itself if the case has none.
+func specialGuide(kind, special string) guide {
+	g, exists := guides[kind+" "+special]
+	if !exists {
+		return guides[kind]
+	}
+	g.task, g.group = guides[kind].task, guides[kind].group
+	return g
+}
+
+// describeRow sets the Title, the Task and the Advice of a blind spot.
+func (g guide) describeRow(b *spexv1.BlindSpot) {
+	source := strconv.Quote(cmp.Or(b.Source, b.Reporter))
+	title := strings.NewReplacer("{rule}", strconv.Quote(b.Rule), "{source}", source, "{reporter}", b.Reporter).Replace(g.title)
+	if b.Possible != nil {
+		title = "possible deviation: " + b.Possible.GetTitle()
+	}
+	b.Title, b.Task, b.Advice = cmp.Or(title, b.Text), g.task, cmp.Or(g.advice, b.Remedy)
+}
+
+// describe sets all fields of a blind spot that a guide determines.
+func (g guide) describe(b *spexv1.BlindSpot) {
+	g.describeRow(b)
+	b.Group, b.Marks, b.Remedy = g.group, g.marks, strings.TrimSpace(g.advice+" "+g.more)
+}
+
+// CompleteRows gives a Title, a Task and an Advice to the blind spots that lack them, as those from a server of an earlier release do.
+func CompleteRows(spots []*spexv1.BlindSpot) {
+	for _, b := range spots {
+		if b.GetTitle() == "" {
+			guideOf(b).describeRow(b)
+		}
+	}
+}
+
+// Amount returns the count of a blind spot with its unit, such as "3 steps", or "" if it has none.
+func Amount(b *spexv1.BlindSpot) string {
+	unit := guideOf(b).unit
+	if unit == "" || b.GetCount() == 0 {
+		return ""
+	}
+	return wording.Count(b.GetCount(), unit)
+}
