@@ -3,6 +3,7 @@ package spextest
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/text/termtext"
@@ -12,8 +13,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// ruleGaps has the words for the blind spots that a test can mend.
-var ruleGaps = map[string]string{triage.RuleUnchecked: "rule unchecked", triage.RuleNeverRan: "no test has decided the rule"}
+// alwaysShown has the kinds of blind spots that a test can mend, and that are therefore shown even if they do not fail the run.
+var alwaysShown = []string{triage.RuleUnchecked, triage.RuleNeverRan, triage.RuleCannotFail, triage.Held}
 
 // specStep is a transition of a specification.
 type specStep struct {
@@ -29,6 +30,7 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 		return false, err
 	}
 	reasons := triage.Decide(triage.Gates{Deviation: true, Unchecked: c.failUnchecked}, c.scope(), resp)
+	triage.CompleteRows(resp.GetBlindSpots())
 	c.told = map[specStep]bool{}
 	for _, d := range resp.GetList() {
 		if !reasons.HasDeviation(d) {
@@ -53,16 +55,8 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 		if fails {
 			prefix += "NOT CHECKED: "
 		}
-		switch gap := ruleGaps[b.GetKind()]; {
-		case b.GetKind() == triage.Held:
-			fmt.Fprintf(c.output, "%s%s still held at the end of the tests: report the steps that WithAfter names\n", prefix, wording.Count(b.GetCount(), "step"))
-		case gap != "":
-			fmt.Fprintf(c.output, "%s%s: %s\n", prefix, gap, b.GetRule())
-		case fails, b.GetKind() == triage.RuleCannotFail:
-			fmt.Fprintf(c.output, "%s%s\n", prefix, b.GetText())
-		}
-		if b.GetExample() != nil {
-			fmt.Fprintf(c.output, "  %s\n  %s\n", b.GetText(), b.GetExample().GetExplanation())
+		if fails || slices.Contains(alwaysShown, b.GetKind()) || b.GetExample() != nil {
+			c.reportBlindSpot(prefix, b)
 		}
 	}
 	for _, r := range reasons {
@@ -73,6 +67,27 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 	return len(reasons) > 0, nil
 }
 
+// reportBlindSpot prints something that was not checked, with its details, since no command can show them after the run.
+func (c *config) reportBlindSpot(prefix string, b *spexv1.BlindSpot) {
+	advice := b.GetAdvice()
+	switch b.GetKind() {
+	case triage.Held: // after the tests, waiting does not help
+		advice = "Report the steps that WithAfter names before the tests end."
+	case triage.RuleNeverRan:
+		advice = "Add a test with a step that the rule applies to."
+	}
+	fmt.Fprintf(c.output, "%s%s\n", prefix, termtext.Visible(b.GetTitle()))
+	c.printNotes(b.GetText(), b.GetExample().GetExplanation(), advice)
+}
+
+func (c *config) printNotes(notes ...string) {
+	for _, note := range notes {
+		if note != "" {
+			fmt.Fprintf(c.output, "  %s\n", note)
+		}
+	}
+}
+
 // reportPossible prints a possible deviation with its test, also if it does not fail the run.
 func (c *config) reportPossible(prefix string, b *spexv1.BlindSpot, fails bool) {
 	p := b.GetPossible()
@@ -80,7 +95,8 @@ func (c *config) reportPossible(prefix string, b *spexv1.BlindSpot, fails bool) 
 	if last := b.GetExample().GetInstance(); last != "" {
 		count += ", last " + ids.describe(last)
 	}
-	fmt.Fprintf(c.output, "%sPOSSIBLE DEVIATION: %s (%s)\n  %s\n  %s\n", prefix, termtext.Visible(p.GetTitle()), count, p.GetWhy(), p.GetRemedy())
+	fmt.Fprintf(c.output, "%sPOSSIBLE DEVIATION: %s (%s)\n", prefix, termtext.Visible(p.GetTitle()), count)
+	c.printNotes(triage.Example(b), p.GetWhy(), p.GetRemedy())
 	if !fails {
 		fmt.Fprintln(c.output, "  It fails the run only with the option FailOnUnchecked.")
 	}

@@ -25,8 +25,11 @@ type deviationName struct{ namespace, id string }
 // diagnose returns the diagnosis for a message. If that cannot be had in time, it returns none, and the message goes without.
 // The catalog does not keep the lines, since they quote the values of instances.
 func (s *Sender) diagnose(ctx context.Context, c Cluster, m *format.Message) (lines string) {
+	if m.Kind == digest.NotChecked {
+		return s.newestCase(ctx, c, m)
+	}
 	from, canAsk := c.(diagnoser)
-	aboutDeviation := m.Deviation != "" && m.Kind != digest.Withdrawn && m.Kind != digest.RuleUnchecked && m.Kind != digest.NotChecked
+	aboutDeviation := m.Deviation != "" && m.Kind != digest.Withdrawn && m.Kind != digest.RuleUnchecked
 	if !canAsk || !aboutDeviation {
 		return ""
 	}
@@ -40,6 +43,31 @@ func (s *Sender) diagnose(ctx context.Context, c Cluster, m *format.Message) (li
 		s.log.Debug("could not diagnose a deviation; the notification goes without that", "deviation", m.Deviation, "error", err)
 	}
 	return strings.Join(resp.GetLines(), "\n")
+}
+
+// newestCase returns the sentence about the newest case of the possible deviation or the unchecked rule that a message is about, or "".
+func (s *Sender) newestCase(ctx context.Context, c Cluster, m *format.Message) string {
+	from, canAsk := c.(lister)
+	if !canAsk || m.Deviation == "" || m.Source != "" {
+		return ""
+	}
+	defer panics.Recover(func(p *panics.Panic) {
+		s.log.Error("reading an example caused a panic; the notification goes without it", "error", p)
+	})
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	list, err := from.ListDeviations(ctx, &spexv1.ListDeviationsRequest{
+		Namespace: m.Namespace, Spec: m.Spec, Ids: []string{triage.NoID}, OnlyList: true, Limit: 1, WithEnded: true,
+	})
+	if err != nil {
+		s.log.Debug("could not read an example; the notification goes without it", "id", m.Deviation, "error", err)
+	}
+	for _, b := range triage.AllBlindSpots(list) {
+		if b.GetId() == m.Deviation {
+			return triage.Example(b)
+		}
+	}
+	return ""
 }
 
 // releaseStates has the states of deviations that are fixed in a release. They hold for the reports that had arrived when it was made.

@@ -2,9 +2,11 @@ package digest
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/triage"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -59,6 +61,14 @@ func (d *Digest) TakeLoss(l Loss, now time.Time) bool {
 	seen.Count += cmp.Or(l.Added, uncounted, 1)
 	seen.LastInstance = line.GetExample().GetInstance()
 	t.FirstTime = cmp.Or(t.FirstTime, seen.LastTime)
-	t.Explanation = cut(strings.TrimSpace(line.GetText() + " " + line.GetPossible().GetRemedy()))
+	t.Explanation = strings.TrimSpace(cut(whatOf(line)) + " " + triage.WhatToDo(line))
 	return true
+}
+
+// whatOf says in a sentence or two what was not checked. It quotes no values of an instance, since the catalog keeps the text.
+func whatOf(line *spexv1.BlindSpot) string {
+	if line.GetKind() == triage.RuleUnchecked {
+		return fmt.Sprintf("Rule %q could not be checked %s.", line.GetRule(), wording.Count(line.GetCount(), "time"))
+	}
+	return line.GetText()
 }

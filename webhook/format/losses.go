@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// lossTitle is the title of a message about a possible deviation, or about refused or dropped steps. A step of an unknown instance has no
-// specification.
+// lossTitle is the title of a message about a possible deviation, or about something else that was not checked. A step of an unknown
+// instance has no specification.
 func lossTitle(m *Message, spec string, show func(string) string) string {
 	switch {
 	case m.Source != "":
@@ -14,11 +14,11 @@ func lossTitle(m *Message, spec string, show func(string) string) string {
 	case m.Possible != "":
 		return spec + ": possible deviation " + show(m.Possible)
 	case m.Spec != "":
-		return spec + ": steps were not checked"
+		return spec + ": not everything was checked"
 	case m.Namespace != "":
-		return "Steps were not checked in the namespace " + show(m.Namespace)
+		return "Not everything was checked in the namespace " + show(m.Namespace)
 	}
-	return "More steps were not checked"
+	return "More things were not checked"
 }
 
 // lossText has the words of the list, which count the steps of all time.

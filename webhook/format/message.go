@@ -61,6 +61,7 @@ type Message struct {
 	// Explanation says why a step deviates, why it is lost, or what a rule found for Instance, with the values.
 	Explanation string `json:"explanation,omitempty"`
 	// Diagnosis says what the affected instances have in common when the message is sent, as `spex deviations ID` does. It has a line for each statement.
+	// For a possible deviation or an unchecked rule, it is the sentence about the newest case.
 	Diagnosis string `json:"diagnosis,omitempty"`
 	// Count is how often it happened since Since, and NewCount how often since the last message.
 	Count    uint64 `json:"count"`

@@ -3,6 +3,7 @@ package drill
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/drill"
@@ -16,7 +17,8 @@ func (s *standing) possible() (lines []string) {
 	for _, key := range s.specs {
 		for _, b := range s.lists[key].GetBlindSpots() {
 			if view.IsPossible(b) {
-				text := fmt.Sprintf("%s/%s: %s: %s %s", key.namespace, key.name, b.GetId(), b.GetText(), b.GetPossible().GetRemedy())
+				words := strings.TrimSpace(b.GetText()+" "+triage.Example(b)) + " " + b.GetAdvice()
+				text := fmt.Sprintf("%s/%s: %s: %s", key.namespace, key.name, b.GetId(), words)
 				lines = append(lines, termtext.Visible(text))
 			}
 		}

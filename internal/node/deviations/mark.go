@@ -22,13 +22,13 @@ func markable(ctx context.Context, req *spexv1.MarkDeviationsRequest, list *spex
 	all := slices.Clone(list.GetDeviations())
 	for _, b := range list.GetBlindSpots() {
 		if req.GetRelease() != "" {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s is about what was not checked, and has no releases, so nothing is marked: leave out the release", b.GetId())
+			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "nothing is marked, because only a deviation can be fixed in a release, and %s is not one: leave out the release", b.GetId())
 		}
 		if req.GetAssign() && len(b.GetMarks()) == 0 {
 			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s cannot have an owner, so nothing is assigned. %s", b.GetId(), b.GetRemedy())
 		}
 		if !req.GetAssign() && req.GetState() != triage.Open && !slices.Contains(b.GetMarks(), req.GetState()) {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s cannot be marked %s, so nothing is marked. %s", b.GetId(), req.GetState(), b.GetRemedy())
+			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s cannot be marked %s, so nothing is marked. %s", b.GetId(), req.GetState(), whatElse(b))
 		}
 		if !callctx.LimitsFrom(ctx).Allow(req.GetNamespace(), b.GetSpec()) {
 			return nil, fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "%s may concern any specification, so nothing is marked: that needs the role owner for the whole namespace", b.GetId())
@@ -46,6 +46,14 @@ func markable(ctx context.Context, req *spexv1.MarkDeviationsRequest, list *spex
 		}
 	}
 	return all, nil
+}
+
+// whatElse tells a user whose mark does not fit a blind spot what to do instead.
+func whatElse(b *spexv1.BlindSpot) string {
+	if slices.Contains(b.GetMarks(), triage.Known) {
+		return b.GetAdvice() + " If it may go on, mark it known."
+	}
+	return b.GetRemedy()
 }
 
 // named returns what a list has of some ids.

@@ -75,6 +75,8 @@ type guide struct {
 	marks []string
 	// title says what was not checked. {rule}, {source} and {reporter} stand for these names.
 	title string
+	// clause sums up all blind spots of the kind in the headline of a list. blindSpotClauses says what the words in braces stand for.
+	clause string
 	// unit is what BlindSpot.Count counts, in the singular, or "" if the kind has no count.
 	unit string
 	// advice is one sentence on what to do. BlindSpot.Remedy is advice followed by more.
@@ -99,58 +101,71 @@ const (
 // A key of two words is a special case of the kind that it begins with, and has the task and the group of that kind.
 var guides = map[string]guide{
 	Held: {
-		task: taskWait, group: groupWait, marks: conditionMarks, title: "steps wait for earlier steps", unit: "step",
+		task: taskWait, group: groupWait, marks: conditionMarks, unit: "step",
+		title: "steps wait for earlier steps", clause: "{amount} held",
 		advice: "Wait for the earlier steps, or find out why they do not arrive.",
 		more:   "Spex holds a step until the cause_timeout of its specification has passed, by default for 10 minutes.",
 	},
 	Pending: {
-		task: taskWait, group: groupWait, title: "steps are still being checked", unit: "step",
+		task: taskWait, group: groupWait, unit: "step",
+		title: "steps are still being checked", clause: "{amount} not judged yet",
 		advice: "Try again in a moment.",
 	},
 	Due: {
-		task: taskWait, group: groupWait, title: "deadlines are still being checked",
+		task: taskWait, group: groupWait,
+		title: "deadlines are still being checked", clause: "passed deadlines are still being reported",
 		advice: "Try again in a moment.",
 	},
 	Unsettled: {
-		task: taskWait, group: groupWait, title: "late steps may still change the result",
+		task: taskWait, group: groupWait,
+		title: "late steps may still change the result", clause: "new findings have not settled",
 		advice: "Try again in a moment.", more: "Spex waits for late steps for at most 5 minutes.",
 	},
 	ShardSilent: {
-		task: taskWait, group: groupCluster, title: "shards did not respond", unit: "shard",
+		task: taskWait, group: groupCluster, unit: "shard",
+		title: "shards did not respond", clause: "{amount} did not respond",
 		advice: "Run 'spex cluster status' to see which nodes are down.", more: "Until all shards respond, the list may lack deviations.",
 	},
 	OldCatalog: {
-		task: taskWait, group: groupCluster, title: "specifications and marks may be out of date",
+		task: taskWait, group: groupCluster,
+		title: "specifications and marks may be out of date", clause: "specifications and states may be out of date",
 		advice: "Run 'spex cluster status' to see why the catalog has no leader.",
 	},
 	Truncated: {
-		task: taskWait, group: groupCluster, title: "too many deviations to list",
+		task: taskWait, group: groupCluster,
+		title: "too many deviations to list", clause: "some of it could not be read",
 		advice: "Ask for one specification at a time, or give the nodes more memory.",
 	},
 	Upgrade: {
-		task: taskWait, group: groupCluster, title: "an upgrade is not finished",
+		task: taskWait, group: groupCluster,
+		title: "an upgrade is not finished", clause: "timeouts and lost steps may be missing until the upgrade is finished",
 		advice: "Upgrade all nodes, and see 'spex cluster upgrade'.", more: "Until then, the list may lack timeouts and lost steps.",
 	},
 	LogAhead: {
-		task: taskWait, group: groupCluster, title: "deadlines are stopped, because a clock was ahead",
+		task: taskWait, group: groupCluster,
+		title: "deadlines are stopped, because a clock was ahead", clause: "no deadline passes",
 		advice: "Correct the clocks of the nodes, and see 'spex cluster status'.",
 		more:   "Deadlines run again when the real time reaches the time that the wrong clock showed.",
 	},
 	Unaccounted: {
-		task: taskWait, group: groupCluster, marks: eventMarks, title: "Spex lost track of steps", unit: "step",
+		task: taskWait, group: groupCluster, marks: eventMarks, unit: "step",
+		title: "Spex lost track of steps", clause: "{amount} unaccounted for",
 		advice: "Please report this as a bug in Spex.",
 	},
 	NoSteps: {
-		task: taskWait, group: groupReporter, marks: conditionMarks, title: "no steps are arriving",
+		task: taskWait, group: groupReporter, marks: conditionMarks,
+		title: "no steps are arriving", clause: "{specifications} without recent steps",
 		advice: "Check that your service or source is running.", more: "If you no longer need the specification, delete it.",
 	},
 	SourceBehind: {
-		task: taskWait, group: groupSource, marks: conditionMarks, title: "source {source} is behind or stopped",
+		task: taskWait, group: groupSource, marks: conditionMarks,
+		title: "source {source} is behind or stopped", clause: "a source not read{since}",
 		advice: "Check that its 'spex ingest' is running, and let it catch up.",
 		more:   "Deadlines wait for the source. If it is gone for good, run 'spex ingest release'.",
 	},
 	SourceLost: {
-		task: taskWait, group: groupSource, marks: conditionMarks, title: "source {source} leaves out records",
+		task: taskWait, group: groupSource, marks: conditionMarks,
+		title: "source {source} leaves out records", clause: "a source has lost records",
 		advice: "Change the source or its mapping, so that ingest can read all records.",
 	},
 	SourceLost + " gap": {
@@ -172,7 +187,7 @@ var guides = map[string]guide{
 	},
 	SourceLost + " edited": {
 		marks: eventMarks, title: "source {source} saw edits of rows that were already counted", unit: "change",
-		advice: "Check that these rows may be edited, since the rules still count their old values.", more: thenMark,
+		advice: "Tell the mapping how to take back a row that was counted, as with 'undo'.", more: thenMark,
 	},
 	SourceLost + " unknown_value": {
 		marks: eventMarks, title: "source {source} has values that its mapping does not know", unit: "record",
@@ -193,11 +208,13 @@ var guides = map[string]guide{
 	},
 
 	LacksStep: {
-		task: taskSend, group: groupReporter, marks: eventMarks, title: "a missing step may explain a fault", unit: "instance",
+		task: taskSend, group: groupReporter, marks: eventMarks, unit: "instance",
+		title: "a missing step may explain a fault", clause: "{amount} with a missing step",
 		advice: "Send the missing step again, which 'spex instance get' names.", more: sendAsItWas,
 	},
 	Refused: {
-		task: taskSend, group: groupReporter, marks: eventMarks, title: "steps from {reporter} were refused", unit: "step",
+		task: taskSend, group: groupReporter, marks: eventMarks, unit: "step",
+		title: "steps from {reporter} were refused", clause: "{amount} refused",
 		advice: "Correct the error that Spex returned for each step, and send the step again.", more: sendAsItWas,
 	},
 	Refused + " " + malformedSteps: {
@@ -206,28 +223,34 @@ var guides = map[string]guide{
 		more:   "Spex may not recognise the corrected steps, so mark this fixed afterwards.",
 	},
 	Dropped: {
-		task: taskSend, group: groupReporter, marks: eventMarks, title: "clients dropped steps", unit: "step",
+		task: taskSend, group: groupReporter, marks: eventMarks, unit: "step",
+		title: "clients dropped steps", clause: "{amount} dropped by clients",
 		advice: "Find the dropped steps in the logs of your services, and send them again.", more: sendAsItWas,
 	},
 	CauseLost: {
-		task: taskSend, group: groupReporter, marks: eventMarks, title: "steps that were named as causes never arrived", unit: "step",
+		task: taskSend, group: groupReporter, marks: eventMarks, unit: "cause",
+		title: "steps that were named as causes never arrived", clause: "{amount} missing",
 		advice: "Send each step under the request id that 'after' named, or correct 'after'.",
 	},
 	BeginningLost: {
-		task: taskSend, group: groupReporter, marks: eventMarks, title: "the first steps of instances are missing", unit: "step",
+		task: taskSend, group: groupReporter, marks: eventMarks, unit: "step",
+		title: "the first steps of instances are missing", clause: "{amount} without a beginning",
 		advice: "Report these instances again from their beginnings, with the original times.",
 	},
 	LostCommit: {
-		task: taskSend, group: groupSource, marks: repairMarks, title: "the database of {source} lost commits", unit: "instance",
+		task: taskSend, group: groupSource, marks: repairMarks, unit: "instance",
+		title: "the database of {source} lost commits", clause: "{amount} with a lost commit",
 		advice: "Repair the instances that 'spex outbox lost' lists, and then mark this fixed.",
 		more:   "You cannot mark it known, because that would hide the next loss.",
 	},
 	Restored: {
-		task: taskSend, group: groupCluster, marks: eventMarks, title: "a restore may have lost steps", unit: "instance",
+		task: taskSend, group: groupCluster, marks: eventMarks, unit: "instance",
+		title: "a restore may have lost steps", clause: "{amount} under way at a restore",
 		advice: "Send the steps since the backup again, from your own records and with their original times.", more: thenMark,
 	},
 	ShardLost: {
-		task: taskSend, group: groupCluster, marks: eventMarks, title: "steps were lost with a shard", unit: "time",
+		task: taskSend, group: groupCluster, marks: eventMarks, unit: "time",
+		title: "steps were lost with a shard", clause: "steps lost with a shard",
 		advice: "Send the steps that the histories lack, from your own records and with their original times.",
 		more:   thenMark + " The next loss is listed anew, whatever you mark now.",
 	},
@@ -237,24 +260,29 @@ var guides = map[string]guide{
 	missingstep.Restore: {task: taskSend},
 
 	OrderUnknown: {
-		task: taskReport, group: groupReporter, marks: eventMarks, title: "the order of steps is unknown", unit: "instance",
+		task: taskReport, group: groupReporter, marks: eventMarks, unit: "instance",
+		title: "the order of steps is unknown", clause: "{amount} with steps in an unknown order",
 		advice: "Send the version of the database row with each step, or name its cause with 'after'.",
 	},
 	TooLate: {
-		task: taskReport, group: groupReporter, marks: eventMarks, title: "steps arrived too late to be checked", unit: "step",
+		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",
+		title: "steps arrived too late to be checked", clause: "{amount} came too late",
 		advice: "Send steps sooner, and give each an event time.",
 		more:   "Spex can put a late step in its place only with 'model: specification'.",
 	},
 	OutOfOrder: {
-		task: taskReport, group: groupSource, marks: eventMarks, title: "ingest dropped steps that were out of order", unit: "step",
+		task: taskReport, group: groupSource, marks: eventMarks, unit: "step",
+		title: "ingest dropped steps that were out of order", clause: "{amount} dropped as out of order",
 		advice: "Put the records in order, and run 'spex ingest --read-again'.",
 	},
 	ImpossibleTime: {
-		task: taskReport, group: groupReporter, marks: eventMarks, title: "steps have impossible times", unit: "step",
+		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",
+		title: "steps have impossible times", clause: "{amount} with an impossible time",
 		advice: "Check the clocks and time zones of the programs that report the steps.", more: endsAlone,
 	},
 	RuleUnchecked: {
-		task: taskReport, group: groupReporter, marks: eventMarks, title: "rule {rule} could not be checked", unit: "time",
+		task: taskReport, group: groupReporter, marks: eventMarks, unit: "time",
+		title: "rule {rule} could not be checked", clause: "{rules} not fully checked",
 		advice: "Send what the rule needs with every step, or change the rule.", more: thenMark + " " + endsAlone,
 	},
 	RuleUnchecked + " " + prunedTotals: {
@@ -262,20 +290,24 @@ var guides = map[string]guide{
 		advice: "Raise prune_timeout above the longest pause between two steps, and migrate the running instances.", more: thenMark,
 	},
 	NeverBegun: {
-		task: taskReport, group: groupReporter, marks: eventMarks, title: "steps of unknown instances were skipped", unit: "step",
+		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",
+		title: "steps of unknown instances were skipped", clause: "{amount} of unknown instances skipped",
 		advice: "Report the beginning of each instance first, or send the state with each step.",
 		more:   "A child row needs the row of its parent.",
 	},
 	MaybeRepeated: {
-		task: taskReport, group: groupSource, marks: eventMarks, title: "ingest dropped steps that may be duplicates", unit: "step",
+		task: taskReport, group: groupSource, marks: eventMarks, unit: "step",
+		title: "ingest dropped steps that may be duplicates", clause: "{amount} dropped as perhaps repeated",
 		advice: "Set REPLICA IDENTITY FULL on their table.", more: thenMark,
 	},
 	DataDiffers: {
-		task: taskReport, group: groupReporter, marks: eventMarks, title: "steps were reported twice with different data", unit: "step",
+		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",
+		title: "steps were reported twice with different data", clause: "{amount} reported twice with different data",
 		advice: "Make the service and the source send the same values.", more: thenMark,
 	},
 	RivalColumn: {
-		task: taskReport, group: groupSource, title: "another column would change the result", unit: "case",
+		task: taskReport, group: groupSource, unit: "case",
+		title: "another column would change the result", clause: "{columns} would change the result",
 		advice: "Name the right column with an option.",
 	},
 	possible.CloseSteps:   {task: taskReport},
@@ -289,19 +321,23 @@ var guides = map[string]guide{
 	missingstep.Missed:    {task: taskReport},
 
 	RuleNeverRan: {
-		task: taskSpecification, group: groupSpecification, marks: conditionMarks, title: "rule {rule} has not run yet",
+		task: taskSpecification, group: groupSpecification, marks: conditionMarks,
+		title: "rule {rule} has not run yet", clause: "{rules} never ran",
 		advice: "Check the rule's 'action' and 'when', or wait for a step that they match.",
 	},
 	RuleCannotFail: {
-		task: taskSpecification, group: groupSpecification, marks: conditionMarks, title: "rule {rule} cannot fail",
+		task: taskSpecification, group: groupSpecification, marks: conditionMarks,
+		title: "rule {rule} cannot fail", clause: "{rules} cannot fail",
 		advice: "Negate the sum in the rule, since all amounts so far lead away from its limit.",
 	},
 	OlderVersion: {
-		task: taskSpecification, group: groupSpecification, marks: conditionMarks, title: "instances follow an older version", unit: "instance",
+		task: taskSpecification, group: groupSpecification, marks: conditionMarks, unit: "instance",
+		title: "instances follow an older version", clause: "{amount} without the newest rules",
 		advice: "Run 'spex spec migrate', or wait until these instances have finished.",
 	},
 	Learning: {
-		task: taskSpecification, group: groupSpecification, marks: conditionMarks, title: "the model is still learning",
+		task: taskSpecification, group: groupSpecification, marks: conditionMarks,
+		title: "the model is still learning", clause: "{specifications} still learning",
 		advice: "Run 'spex model seal' once the model has seen enough correct steps.",
 		more:   "Until then, Spex learns most new steps instead of checking them.",
 	},
@@ -316,19 +352,22 @@ var guides = map[string]guide{
 	},
 
 	Adoption: {
-		task: taskAccept, group: groupReporter, marks: eventMarks, title: "instances were adopted without their earlier steps", unit: "instance",
+		task: taskAccept, group: groupReporter, marks: eventMarks, unit: "instance",
+		title: "instances were adopted without their earlier steps", clause: "{amount} adopted",
 		advice: "Mark this fixed to accept that Spex checks these instances only from their adoption on.",
 		more: "A fault that their earlier steps could explain is listed as a possible deviation. " +
 			"If these instances are new, report their beginnings instead: in a mapping, set 'begins'.",
 	},
 	Unseen: {
-		task: taskAccept, group: groupReporter, marks: eventMarks, title: "rules have not seen all steps of some instances", unit: "instance",
+		task: taskAccept, group: groupReporter, marks: eventMarks, unit: "instance",
+		title: "rules have not seen all steps of some instances", clause: "{amount} with unseen steps",
 		advice: "Mark this known to accept that rules check these instances only by the steps that Spex has seen.",
 		more: "A fault that the other steps could explain is listed as a possible deviation. " +
 			"If you mark this fixed, it is back with the next such instance.",
 	},
 	MaybeErased: {
-		task: taskAccept, group: groupSource, marks: eventMarks, title: "ingest dropped steps that may be of erased instances", unit: "step",
+		task: taskAccept, group: groupSource, marks: eventMarks, unit: "step",
+		title: "ingest dropped steps that may be of erased instances", clause: "{amount} dropped as perhaps erased",
 		advice: "Mark this fixed if you have erased instances of this source.",
 		more:   "Spex keeps no identifier of an erased instance, so it cannot check these steps.",
 	},
@@ -397,6 +436,25 @@ func CompleteRows(spots []*spexv1.BlindSpot) {
 			guideOf(b).describeRow(b)
 		}
 	}
+}
+
+// Example returns the sentence about the newest case of a possible deviation or of an unchecked rule, which has the values or names what
+// was missing. It returns "" for other blind spots, whose examples only name an instance.
+func Example(b *spexv1.BlindSpot) string {
+	if b.GetPossible() == nil && b.GetKind() != RuleUnchecked {
+		return ""
+	}
+	return b.GetExample().GetExplanation()
+}
+
+// WhatToDo returns the heading of a blind spot's task and its advice, for a text that is not ordered by these headings.
+func WhatToDo(b *spexv1.BlindSpot) string { return underHeading(b.GetTask(), b.GetAdvice()) }
+
+func underHeading(task, advice string) string {
+	if Heading(task) == "" {
+		return advice
+	}
+	return Heading(task) + ". " + advice
 }
 
 // Amount returns the count of a blind spot with its unit, such as "3 steps", or "" if it has none.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/possible"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -72,13 +73,38 @@ func (f ListInput) mentions(d *spexv1.DeviationInfo, words []string) bool {
 	description := f.Specs[d.Spec].descriptionOf(d.Rule, d.SpecVersion)
 	d.RuleTitle = wording.Title(description)
 	texts := []string{d.Spec, d.Kind, d.Rule, Caption(d), description, d.GetTriage().GetOwner(), d.GetTriage().GetNote()}
+	return hasWords(d.Id, texts, words)
+}
+
+// hasWords reports whether each of the search words, which are in lower case, occurs in the texts of an entry or begins its id.
+func hasWords(id string, texts, words []string) bool {
 	text := strings.ToLower(strings.Join(texts, " "))
 	for _, word := range words {
 		word = strings.Trim(word, `:"→…`) // people paste titles as they see them
-		namesID := len(word) >= minIDPrefix && strings.HasPrefix(d.Id, word)
+		namesID := len(word) >= minIDPrefix && strings.HasPrefix(id, word)
 		if !namesID && !strings.Contains(text, word) {
 			return false
 		}
 	}
 	return true
+}
+
+// MatchesFilters reports whether a blind spot matches the kinds, the owner, the search words and the states in req. A response has all
+// blind spots, since the gates depend on them, so whoever shows it applies these filters. Only a possible deviation has a kind of deviation.
+func MatchesFilters(req *spexv1.ListDeviationsRequest, b *spexv1.BlindSpot) bool {
+	if len(req.GetKinds()) > 0 && !slices.Contains(req.GetKinds(), faultKindOf(b)) {
+		return false
+	}
+	d := AsDeviation(b)
+	texts := []string{b.Spec, b.Kind, Name(b), b.Title, b.Text, b.GetTriage().GetOwner(), b.GetTriage().GetNote()}
+	return fitsOwner(req, d) && fitsState(req, d) && hasWords(b.Id, texts, strings.Fields(strings.ToLower(req.GetSearch())))
+}
+
+// faultKindOf returns the kind of deviation that a possible deviation would have if it were proved, and "" for other blind spots.
+func faultKindOf(b *spexv1.BlindSpot) string {
+	if b.Possible == nil {
+		return ""
+	}
+	fault, _ := possible.KeyOf("", b.Spec, b.Possible).Fault()
+	return fault.KindName()
 }

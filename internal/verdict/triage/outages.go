@@ -109,6 +109,7 @@ func (o *Outboxes) outageOf(w *statev1.Watermark, id string, now time.Time) *Out
 	} else if w.WaitsFor != "" {
 		cure = "It says: " + sentence(w.WaitsFor)
 	}
+	cure = underHeading(taskWait, cure)
 	when := sinceText(&spexv1.BlindSpot{Since: Timestamp(w.Until)})
 	outage.Text = fmt.Sprintf("The source %q has not been read%s. Deadlines and notifications wait for it. %s", w.Source, when, cure)
 	o.Outages = append(o.Outages, outage)

@@ -1,6 +1,7 @@
 package triage
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -134,86 +135,18 @@ func blindSpotClauses(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses [
 		}
 	}
 	for _, kind := range kinds {
-		var count, total uint64
+		var count uint64
 		for _, b := range of[kind] {
-			count, total = count+b.Count, total+b.Total
+			count += b.Count
 		}
-		n, clause := len(of[kind]), "some of it could not be read"
-		switch kind {
-		case RuleUnchecked:
-			clause = wording.Count(n, "rule") + " unchecked"
-			if total > 0 {
-				clause += " for " + percent(count, total)
-			}
-		case Refused:
-			clause = wording.Count(count, "step") + " refused"
-		case ShardLost:
-			clause = "steps lost with a shard"
-		case Unaccounted:
-			clause = wording.Count(count, "step") + " unaccounted for"
-		case TooLate:
-			clause = wording.Count(count, "step") + " came too late"
-		case Dropped:
-			clause = wording.Count(count, "step") + " dropped by clients"
-		case DataDiffers:
-			clause = wording.Count(count, "step") + " told with different data"
-		case RuleNeverRan:
-			clause = wording.Count(n, "rule") + " never ran"
-		case RuleCannotFail:
-			clause = wording.Count(n, "rule") + " cannot fail"
-		case RivalColumn:
-			clause = wording.Count(n, "other column") + " would change the result"
-		case SourceBehind:
-			clause = "a source not read" + sinceText(of[kind]...)
-		case SourceLost:
-			clause = "a source has lost records"
-			if !slices.ContainsFunc(of[kind], func(b *spexv1.BlindSpot) bool { return b.Reason != RivalColumn }) {
-				clause = "another column would change the result of a replay"
-			}
-		case ImpossibleTime:
-			clause = wording.Count(count, "impossible time")
-		case Due:
-			clause = "passed deadlines are still being reported"
-		case LogAhead:
-			clause = "no deadline passes"
-		case OlderVersion:
-			clause = wording.Count(count, "instance") + " without the newest rules"
-		case NoSteps:
-			clause = wording.Count(n, "specification") + " without recent steps"
-		case Learning:
-			clause = wording.Count(n, "specification") + " still learning"
-		case Pending:
-			clause = wording.Count(count, "step") + " not judged yet"
-		case Held:
-			clause = wording.Count(count, "step") + " held"
-		case OutOfOrder:
-			clause = wording.Count(count, "step") + " dropped as out of order"
-		case OrderUnknown:
-			clause = wording.Count(count, "instance") + " with steps in an unknown order"
-		case LacksStep:
-			clause = wording.Count(count, "instance") + " with a missing step"
-		case BeginningLost:
-			clause = wording.Count(count, "step") + " without a beginning"
-		case CauseLost:
-			clause = wording.Count(count, "cause") + " missing"
-		case LostCommit:
-			clause = wording.Count(count, "instance") + " with a lost commit"
-		case Restored:
-			clause = wording.Count(count, "instance") + " under way at a restore"
-		case Unsettled:
-			clause = "new findings have not settled"
-		case MaybeErased:
-			clause = wording.Count(count, "step") + " dropped as perhaps erased"
-		case MaybeRepeated:
-			clause = wording.Count(count, "step") + " dropped as perhaps repeated"
-		case NeverBegun:
-			clause = wording.Count(count, "step") + " of unknown instances skipped"
-		case ShardSilent:
-			clause = wording.Count(count, "shard") + " did not respond"
-		case OldCatalog:
-			clause = "specifications and states may be out of date"
-		case Upgrade:
-			clause = "timeouts and lost steps may be missing until the upgrade is finished"
+		n, g := len(of[kind]), guides[kind]
+		clause := strings.NewReplacer(
+			"{amount}", wording.Count(count, g.unit), "{rules}", wording.Count(n, "rule"), "{columns}", wording.Count(n, "other column"),
+			"{specifications}", wording.Count(n, "specification"), "{since}", sinceText(of[kind]...),
+		).Replace(cmp.Or(g.clause, guides[Truncated].clause))
+		lostRecords := slices.ContainsFunc(of[kind], func(b *spexv1.BlindSpot) bool { return b.Reason != RivalColumn })
+		if kind == SourceLost && !lostRecords {
+			clause = "another column would change the result of a replay"
 		}
 		clauses = append(clauses, clause)
 	}

@@ -161,16 +161,13 @@ func (m *mappingCheck) report(counts ingest.Counts, list *spexv1.ListDeviationsR
 	list.BlindSpots = slices.DeleteFunc(list.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.SourceBehind })
 	list.Summary.Gate = triage.Decide(triage.Gates{Deviation: true}, triage.Scope{}, list).Text()
 	list.Summary.UncheckedGate = triage.Decide(triage.Gates{Unchecked: true}, triage.Scope{}, list).Text()
-	for _, b := range list.GetBlindSpots() {
-		b.Marks = nil // the node ends now, so no command can show or mark a line
-	}
 	out := MappingCheckJSON{Summary: view.VerdictToJSON(list), Mapping: m.mapping.Name, Records: counts.Records, Steps: counts.Steps}
 	out.Deviations = cli.MapSlice(list.GetList(), func(d *spexv1.DeviationInfo) mappingDeviationJSON {
 		return mappingDeviationJSON{d.GetId(), d.GetSpec(), d.GetTitle(), d.GetCount(), d.GetLastInstance(), d.GetExplanation()}
 	})
 	err := m.app.Emit(out, func(w io.Writer, p cli.Painter) {
 		cli.Printf(w, "%s\n\n", ingestcmd.DescribeRecords(counts))
-		view.DrawDeviations(w, p, list, len(m.specs) > 1)
+		view.DrawDeviations(w, p, list, view.ListStyle{ShowSpec: len(m.specs) > 1, Final: true})
 	})
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/api"
@@ -51,27 +52,29 @@ func NewDeviationsCommand(a *cli.App) *cobra.Command {
 		Short: "List what is wrong, and what was not checked",
 		Long: `List every way in which your systems differ from their specifications, the worst first:
 forbidden, unclear and new steps, broken rules, missed deadlines, timeouts and lost steps.
-Possible deviations follow: faults that a missing step or another order of the steps could
-explain. Then comes what was not checked. Each of these lines has an id and a state too. With
-the id of a DEVIATION or of such a line, show it with its newest instances, and for a deviation
-with what its instances have in common.
+Below them, NOT CHECKED lists possible deviations, which a missing step or another order of the
+steps could explain, and all else that Spex could not check. These entries are grouped by what
+you have to do. Every entry has an id and a state. Give the id as DEVIATION to see the details:
+the newest instances, and what they have in common or what to do about them.
 
   back   it has happened again after it was fixed
   open   nobody has decided on it
   known  somebody answers for it, and it may go on
   fixed  it was marked so, rejected in a review, or the newest version allows it
 
+The text leaves out what is fixed, unless --state asks for it; JSON has it.
 'spex deviations mark' sets the state, and 'spex deviations instances' lists what needs repair.
 
 --fail-on-deviation fails for a deviation that is open or back, unless the on_error of its
 specification accepts it. It also fails if nothing was checked, or if a source is not read.
 --fail-on-unchecked fails for a possible deviation, and for anything else that was not checked,
 unless that is known or fixed.
---search, --owner, --unassigned, --state, --unreviewed and --limit change neither.
+--search, --owner, --unassigned, --state, --unreviewed and --limit change neither. In JSON, they
+and --kind select only deviations.
 
 --since and --until select by when Spex received a step. A deviation's count still covers all
-time. Without --since, a line under NOT CHECKED can end when its instances finish or are gone.
-So give --since in a test, which must see all that was unchecked.
+time. Without --since, an entry under NOT CHECKED can count as fixed once its instances have
+finished or are gone. So give --since in a test, which must see all that was unchecked.
 
 --summary says why steps and records were ignored:
 
@@ -98,10 +101,10 @@ So give --since in a test, which must see all that was unchecked.
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.spec, "spec", "", "only deviations of this specification")
-	flags.StringVar(&f.search, "search", "", "only deviations with these `words` in their title, description, specification, owner or note")
-	flags.StringVar(&f.owner, "owner", "", "only deviations of this owner")
-	flags.BoolVar(&f.unassigned, "unassigned", false, "only deviations without an owner")
+	flags.StringVar(&f.spec, "spec", "", "only entries of this specification")
+	flags.StringVar(&f.search, "search", "", "only entries with these `words` in their title, description, specification, owner or note")
+	flags.StringVar(&f.owner, "owner", "", "only entries of this owner")
+	flags.BoolVar(&f.unassigned, "unassigned", false, "only entries without an owner")
 	flags.StringVar(&f.sort, "sort", "", "`order` of the list: worst, last (seen), first (seen) or count")
 	flags.StringSliceVar(&f.states, "state", nil, "only these `states`: back, open, known, fixed")
 	flags.StringSliceVar(&f.kinds, "kind", nil, "only these `kinds`: step, rule_broken, rule_overdue, timeout, lost, unlisted")
@@ -163,6 +166,10 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 		}
 	}
 	req.WithDue = f.gates.Any()
+	hidesFixed := a.Options.Output != cli.OutputJSON && len(req.GetIds())+len(f.states) == 0 && !f.unreviewed
+	if hidesFixed {
+		req.States = []string{triage.Back, triage.Open, triage.Known}
+	}
 	resp, err := f.gates.List(ctx, a, c, req)
 	if err != nil {
 		return err
@@ -173,7 +180,7 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 	}
 	for _, b := range triage.AllBlindSpots(resp) {
 		if one && b.GetId() == req.GetIds()[0] {
-			err := a.Emit([]view.BlindSpotJSON{view.BlindSpotToJSON(b)}, func(w io.Writer, p cli.Painter) { drawBlindSpot(w, p, b) })
+			err := a.Emit([]view.BlindSpotJSON{view.BlindSpotToJSON(b)}, func(w io.Writer, p cli.Painter) { drawBlindSpot(w, p, b, resp) })
 			return cmp.Or(err, f.gates.Check(resp.GetSummary()))
 		}
 	}
@@ -193,12 +200,16 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 	} else if !f.summary {
 		document = withUnchecked(list, resp)
 	}
+	shown := selectBlindSpots(resp, req)
 	err = a.Emit(document, func(w io.Writer, p cli.Painter) {
 		if one && len(list) > 0 {
 			drawDeviation(w, p, resp.GetList()[0], resp, diagnosis, changesOf(ctx, c, resp.GetList()[0]))
 			advise(ctx, w, c, resp.GetList()[0], f.global)
 		} else {
-			view.DrawDeviations(w, p, resp, f.spec == "")
+			view.DrawDeviations(w, p, shown, view.ListStyle{ShowSpec: f.spec == ""})
+		}
+		if n := countFixed(resp, req); hidesFixed && n > 0 {
+			cli.Printf(w, "Not shown: %d fixed. To see what is fixed, add --state fixed.\n", n)
 		}
 		if f.summary {
 			view.DrawAccounts(w, p, resp.GetAccounts())
@@ -220,7 +231,8 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 				cli.Plural(o.GetSteps(), "step"), o.GetForbiddenSteps(), o.GetUnclearSteps(), cli.ShowSecond(o.GetLastStoredTime().AsTime()))
 		}
 	}
-	if triage.Searches(req) && len(list) == 0 {
+	showsBlindSpots := a.Options.Output != cli.OutputJSON && len(triage.AllBlindSpots(shown)) > 0
+	if triage.Searches(req) && len(list) == 0 && !showsBlindSpots {
 		a.Notef("No deviation matches these filters. The summary also counts those that do not match.")
 	}
 	if resp.GetListTruncated() {
@@ -232,13 +244,41 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 	return f.gates.Check(resp.GetSummary())
 }
 
+// selectBlindSpots returns the list for the text: resp with only those blind spots that match the filters of req, or say that the list is
+// not complete.
+func selectBlindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest) *spexv1.ListDeviationsResponse {
+	shown := &spexv1.ListDeviationsResponse{List: resp.List, Summary: resp.Summary, Checked: resp.Checked, Rules: resp.Rules}
+	for _, b := range triage.AllBlindSpots(resp) {
+		if b == triage.Incomplete(resp) || triage.MatchesFilters(req, b) {
+			shown.BlindSpots = append(shown.BlindSpots, b)
+		}
+	}
+	return shown
+}
+
+// countFixed counts the deviations and blind spots that are fixed, and match the other filters of req.
+func countFixed(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest) uint32 {
+	n := resp.GetSummary().GetFixed()
+	if facets := resp.GetFacets(); facets != nil { // a server without them cannot search
+		n = facets.GetStates()[triage.Fixed]
+	}
+	fixed := proto.CloneOf(req)
+	fixed.States = []string{triage.Fixed}
+	for _, b := range resp.GetMarkedBlindSpots() {
+		if triage.MatchesFilters(fixed, b) {
+			n++
+		}
+	}
+	return n
+}
+
 func newMarkCommand(a *cli.App) *cobra.Command {
 	var req spexv1.MarkDeviationsRequest
 	var until string
 	cmd := &cobra.Command{
 		Use:   "mark STATE DEVIATION...",
 		Short: "Mark deviations as fixed, known or open",
-		Long: `Set the state of deviations, of possible deviations, or of lines under NOT CHECKED.
+		Long: `Set the state of deviations, of possible deviations, or of other entries under NOT CHECKED.
 'spex deviations' shows their ids.
 
   fixed  it should not happen again. If it does, it is back: it stands first, is notified,
@@ -291,7 +331,7 @@ func newAssignCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "assign OWNER DEVIATION...",
 		Short: "Give deviations an owner, and leave their states as they are",
-		Long: `Name the person or team that looks after deviations, or after lines under NOT CHECKED. A deviation
+		Long: `Name the person or team that looks after deviations, or after entries under NOT CHECKED. An entry
 that is open or back stays so. An empty OWNER removes the owner.
 
 It needs the role owner, and 'spex changes' shows who did it.`,
@@ -318,10 +358,11 @@ func markDeviations(ctx context.Context, a *cli.App, c *client.Client, req *spex
 	if err != nil {
 		return err
 	}
+	triage.CompleteRows(resp.GetBlindSpots())
 	marked := markedJSON{resp.GetChanged(), cli.MapSlice(resp.GetDeviations(), deviationToJSON), cli.MapSlice(resp.GetBlindSpots(), view.BlindSpotToJSON)}
 	return a.Emit(marked, func(w io.Writer, _ cli.Painter) {
 		for _, b := range resp.GetBlindSpots() {
-			cli.Printf(w, "%s is %s: %s\n", b.GetId(), b.GetState(), b.GetText())
+			cli.Printf(w, "%s is %s: %s\n", b.GetId(), b.GetState(), b.GetTitle())
 		}
 		for _, d := range resp.GetDeviations() {
 			cli.Printf(w, "%s is %s: %s\n", d.GetId(), d.GetState(), triage.Caption(d))

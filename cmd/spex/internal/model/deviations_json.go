@@ -48,7 +48,7 @@ type occurrenceJSON struct {
 
 // nearbyLossJSON is a loss of steps whose instances are unknown.
 type nearbyLossJSON struct {
-	ID   string `json:"id"`   // that of its line under NOT CHECKED
+	ID   string `json:"id"`   // that of its entry under NOT CHECKED
 	Text string `json:"text"` // what was lost and when, human-readable
 }
 

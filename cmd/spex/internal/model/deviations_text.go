@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -30,10 +31,7 @@ func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *sp
 		}
 	}
 	cli.Printf(w, "\n%s in %s", cli.Plural(d.GetCount(), "time"), cmp.Or(d.GetSpec(), "no specification"))
-	if periods := resp.GetPeriods(); len(d.GetCourse()) > 0 {
-		cli.Printf(w, "; for each %s since %s: %s", spec.FormatDuration(periods.GetLength().AsDuration()), cli.ShowSecond(periods.GetStart().AsTime()), sparkline(d.GetCourse()))
-	}
-	cli.Println(w, "")
+	cli.Println(w, showCourse(d.GetCourse(), resp.GetPeriods()))
 	details := map[*spexv1.Occurrence]string{}
 	for _, o := range d.GetOccurrences() {
 		details[o] = changes[o]
@@ -59,17 +57,48 @@ func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *sp
 	}
 }
 
-// drawBlindSpot writes one line of what was not checked, with its newest instances and the commands that mark it.
-func drawBlindSpot(w io.Writer, p cli.Painter, b *spexv1.BlindSpot) {
-	cli.Printf(w, "%s\n", view.BlindSpotTitle(b))
-	for _, note := range view.BlindSpotNotes(b) {
-		if note != "" {
-			cli.Printf(w, "  %s\n", note)
+// showCourse returns the end of the line that counts an entry: how its cases are spread over time, or "".
+func showCourse(course []int64, periods *spexv1.Periods) string {
+	if len(course) == 0 {
+		return ""
+	}
+	length, start := spec.FormatDuration(periods.GetLength().AsDuration()), cli.ShowSecond(periods.GetStart().AsTime())
+	return fmt.Sprintf("; for each %s since %s: %s", length, start, sparkline(course))
+}
+
+// drawBlindSpot writes a possible deviation or something else that was not checked, with what to do, its newest instances, and the commands
+// that mark it.
+func drawBlindSpot(w io.Writer, p cli.Painter, b *spexv1.BlindSpot, resp *spexv1.ListDeviationsResponse) {
+	paragraph := func(texts ...string) {
+		for _, text := range texts {
+			if text != "" {
+				fmt.Fprintln(w, cli.Fold(text, "  ", "", p.Width))
+			}
 		}
 	}
-	name := cmp.Or(b.GetPossible().GetReason(), b.GetKind())
-	cli.Printf(w, "  See %s in docs/verdicts.md#not-checked.\n", name)
-	drawInstances(w, p, b.GetOccurrences(), nil, b.GetSpec(), b.GetWhere())
+	cli.Printf(w, "%s  %s  %s\n", b.GetId(), b.GetState(), b.GetTitle())
+	paragraph(triage.Example(b), cmp.Or(b.GetPossible().GetWhy(), b.GetText()), view.ShowTriage(triage.AsDeviation(b)))
+
+	extent := cmp.Or(triage.Amount(b), "Listed") + " in " + cmp.Or(b.GetSpec(), "the namespace")
+	if since := view.ShowSince(b); since != "" {
+		extent += " since " + since
+	}
+	cli.Printf(w, "\n%s%s\n", extent, showCourse(b.GetCourse(), resp.GetPeriods()))
+	if n := b.GetInstances(); n > 0 {
+		cli.Printf(w, "It still concerns %s.\n", cli.Plural(n, "instance"))
+	}
+
+	cli.Printf(w, "\n%s\n", p.Paint(cli.Header, cmp.Or(triage.Heading(b.GetTask()), "What to do")))
+	paragraph(b.GetRemedy(), fmt.Sprintf("See %s in docs/verdicts.md#not-checked.", triage.Name(b)))
+
+	details := map[*spexv1.Occurrence]string{}
+	if triage.Example(b) != "" && len(b.GetOccurrences()) > 1 { // the example has the values of a single instance
+		rules := versionsOfRule(&spexv1.DeviationInfo{Spec: b.GetSpec(), Rule: b.GetPossible().GetRule()}, resp)
+		for _, o := range b.GetOccurrences() {
+			details[o] = valuesOf(o, rules)
+		}
+	}
+	drawInstances(w, p, b.GetOccurrences(), details, b.GetSpec(), b.GetWhere())
 	if example := b.GetExample().GetInstance(); view.IsPossible(b) && example != "" {
 		cli.Printf(w, "to see the step in its history: spex instance get %s\n", view.ShellWord(example))
 	}

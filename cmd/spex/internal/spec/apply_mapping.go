@@ -69,7 +69,7 @@ func applyWithMapping(ctx context.Context, a *cli.App, c *client.Client, path st
 		return fmt.Errorf("%s is paused, and nothing is checked until you run this command again: %w", path, err)
 	}
 	a.Notef("%s has revision %s: a running 'spex ingest' takes it by itself, and reads the existing rows again", path, h.file.Revision)
-	a.Notef("until then, new rules may be listed as unchecked for the rows that change; mark such a line as fixed afterwards")
+	a.Notef("until then, new rules may be listed as unchecked for the rows that change; mark such an entry fixed afterwards")
 	return nil
 }
 

@@ -145,10 +145,7 @@ func (o *Options) drawing(all []standing) func(io.Writer, cli.Painter) {
 			}
 			list := proto.CloneOf(s.list)
 			list.BlindSpots = slices.DeleteFunc(list.BlindSpots, scope.IsNote)
-			for _, b := range list.GetBlindSpots() {
-				b.Marks = nil // the node ends now, so no command can show or mark a line
-			}
-			view.DrawDeviations(w, p, list, true)
+			view.DrawDeviations(w, p, list, view.ListStyle{ShowSpec: true, Final: true})
 			for _, b := range s.list.GetBlindSpots() {
 				if scope.IsNote(b) {
 					cli.Printf(w, "Note: %s: no test has decided the rule %q\n", b.GetSpec(), b.GetRule())

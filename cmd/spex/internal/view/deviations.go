@@ -38,6 +38,7 @@ func ListDeviations(ctx context.Context, a *cli.App, c *client.Client, req *spex
 	if refused || err == nil && resp.GetSummary() == nil {
 		return listEarlier(ctx, c, req, a.Now())
 	}
+	triage.CompleteRows(triage.AllBlindSpots(resp))
 	return resp, err
 }
 

@@ -30,7 +30,7 @@ type checkedJSON struct {
 
 // BlindSpotJSON is something that was not checked.
 type BlindSpotJSON struct {
-	Kind   string `json:"kind"`             // see the page on deviations
+	Kind   string `json:"kind"`             // see the page on verdicts
 	Spec   string `json:"spec"`             // empty if it is about the namespace
 	Rule   string `json:"rule"`             // empty unless it is about a rule
 	Text   string `json:"text"`             // what was not checked, in a sentence
@@ -41,15 +41,20 @@ type BlindSpotJSON struct {
 
 	ID        string   `json:"id"`                  // for `spex deviations` and `spex deviations mark`
 	State     string   `json:"state"`               // as that of a deviation
-	Group     string   `json:"group"`               // what there is to do: `possible`, `cluster`, `source`, `reporter`, `specification` or `wait`
-	Remedy    string   `json:"remedy"`              // what clears it
+	Group     string   `json:"group"`               // whose matter it is: `possible`, `cluster`, `source`, `reporter`, `specification` or `wait`
+	Remedy    string   `json:"remedy"`              // `advice`, and what else helps
 	Reporter  string   `json:"reporter,omitempty"`  // who has sent the records or requests
 	Reason    string   `json:"reason,omitempty"`    // why they are unchecked
 	Where     string   `json:"where,omitempty"`     // selects its instances in `spex instance list`
 	Instances uint64   `json:"instances,omitempty"` // how many instances are in doubt now
 	Examples  []string `json:"examples,omitempty"`  // the instances of the newest cases
 
-	Possible *PossibleJSON `json:"possible,omitempty"` // only if the line is a possible deviation; `count` is then the number of its instances
+	Title     string   `json:"title"`      // what was not checked, in a few words
+	Task      string   `json:"task"`       // what there is to do: `wait`, `send`, `report`, `specification` or `accept`
+	Advice    string   `json:"advice"`     // how to do it, in one sentence
+	FirstTime JSONTime `json:"first_time"` // when the cluster received its first case, or since when it holds; null if that is not known
+
+	Possible *PossibleJSON `json:"possible,omitempty"` // only if it is a possible deviation; `count` is then the number of its instances
 }
 
 // BlindSpotToJSON converts something that was not checked.
@@ -58,6 +63,7 @@ func BlindSpotToJSON(b *spexv1.BlindSpot) BlindSpotJSON {
 		Kind: b.GetKind(), Spec: b.GetSpec(), Rule: b.GetRule(), Text: b.GetText(), Why: b.GetExample().GetExplanation(), Count: b.GetCount(), Total: b.GetTotal(),
 		Source: b.GetSource(), ID: b.GetId(), State: b.GetState(), Group: b.GetGroup(), Remedy: b.GetRemedy(), Reporter: b.GetReporter(), Reason: b.GetReason(),
 		Where: b.GetWhere(), Instances: b.GetInstances(), Examples: cli.MapSlice(b.GetOccurrences(), (*spexv1.Occurrence).GetInstance),
+		Title: b.GetTitle(), Task: b.GetTask(), Advice: b.GetAdvice(), FirstTime: TimeJSON(b.GetFirstTime()),
 	}
 	if IsPossible(b) {
 		out.Possible = new(PossibleToJSON(b.GetPossible()))

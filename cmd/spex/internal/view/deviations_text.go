@@ -16,18 +16,26 @@ import (
 
 var stateStyles = map[string]cli.Style{triage.Back: cli.Bad, triage.Open: cli.Warn, triage.Fixed: cli.Good}
 
-// DrawDeviations writes the list, the possible deviations, what else was not checked, and the line that sums up all three.
-func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsResponse, showSpec bool) {
+// ListStyle says how DrawDeviations writes a list.
+type ListStyle struct {
+	// ShowSpec adds a column for the specification.
+	ShowSpec bool
+	// Final is set if the node ends with the command. No later command can show the details of an entry then, so the list has them.
+	Final bool
+}
+
+// DrawDeviations writes the deviations, what was not checked, and the line that sums up both.
+func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsResponse, style ListStyle) {
 	if len(resp.GetList()) > 0 {
 		header := []string{"DEVIATION", "ID", "STATE", "COUNT", "SPEC", "LAST TIME"}
-		if !showSpec {
+		if !style.ShowSpec {
 			header = slices.Delete(header, 4, 5)
 		}
 		t := cli.NewTable(header...)
 		t.Fit = p.Width
 		for _, d := range resp.GetList() {
 			row := []any{triage.Caption(d), d.GetId(), cli.Cell{Text: d.GetState(), Style: stateStyles[d.GetState()]}, d.GetCount(), cmp.Or(d.GetSpec(), "-"), showLast(d)}
-			if !showSpec {
+			if !style.ShowSpec {
 				row = slices.Delete(row, 4, 5)
 			}
 			t.Row(row...)
@@ -41,8 +49,7 @@ func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 		t.Write(w, p)
 		cli.Println(w, "")
 	}
-	drawPossible(w, p, resp, showSpec)
-	drawBlindSpots(w, p, resp)
+	drawBlindSpots(w, p, resp, style)
 	cli.Println(w, Headline(resp))
 }
 

@@ -28,7 +28,7 @@ func TestDeviationsFitATerminal(t *testing.T) {
 	list[0].Explanation = `Action "支払う" from state "注文済み" to "支払い済み" is not allowed: in that state specification "order" allows only "refund" and "ship".`
 	list[3].LastEventTime = timestamppb.New(time.Date(2026, 1, 1, 20, 30, 0, 0, time.UTC))
 	var b strings.Builder
-	DrawDeviations(&b, cli.Painter{Width: 80}, &spexv1.ListDeviationsResponse{List: list}, true)
+	DrawDeviations(&b, cli.Painter{Width: 80}, &spexv1.ListDeviationsResponse{List: list}, ListStyle{ShowSpec: true})
 	t.Log("\n" + b.String())
 	begins := -1
 	for i, line := range strings.Split(strings.TrimSpace(b.String()), "\n") {
@@ -54,7 +54,7 @@ func TestDeviationsShowTheJointJudgement(t *testing.T) {
 	d := &spexv1.DeviationInfo{Joint: joint, State: "open"}
 	protocol.FillConformance(d)
 	var b strings.Builder
-	if DrawDeviations(&b, cli.Painter{}, &spexv1.ListDeviationsResponse{List: []*spexv1.DeviationInfo{d}}, true); !strings.Contains(b.String(), "not with a, b.") {
+	if DrawDeviations(&b, cli.Painter{}, &spexv1.ListDeviationsResponse{List: []*spexv1.DeviationInfo{d}}, ListStyle{ShowSpec: true}); !strings.Contains(b.String(), "not with a, b.") {
 		t.Error(b.String())
 	}
 	if j := JointToJSON(joint); len(j.With) != 1 || j.Verdict != "deviation_not_equivalent" {
@@ -71,7 +71,7 @@ func TestABrokenRuleIsShownWithItsDescription(t *testing.T) {
 		Rules: []*spexv1.RuleInfo{rule(1, "covered", "Older words."), rule(2, "another", "Another rule."), rule(2, "covered", "Refunds stay\nwithin payments.\n")},
 	}
 	var b strings.Builder
-	DrawDeviations(&b, cli.Painter{}, resp, true)
+	DrawDeviations(&b, cli.Painter{}, resp, ListStyle{ShowSpec: true})
 	if !strings.Contains(b.String(), "\n    Refunds stay within payments.\n    7 <= 5 is false.\n") {
 		t.Error(b.String())
 	}

@@ -1,11 +1,7 @@
 package view
 
 import (
-	"io"
-
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -49,34 +45,5 @@ func (p PossibleJSON) Notes() []string {
 	return []string{p.Caption(), p.Explanation, p.Why, p.Remedy}
 }
 
-// IsPossible reports whether a line of what was not checked is a possible deviation.
+// IsPossible reports whether a blind spot is a possible deviation.
 func IsPossible(b *spexv1.BlindSpot) bool { return b.GetPossible() != nil }
-
-// drawPossible writes the possible deviations of a list, those that are open or back first.
-func drawPossible(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsResponse, showSpec bool) {
-	lines := triage.PossibleDeviations(triage.AllBlindSpots(resp))
-	if len(lines) == 0 {
-		return
-	}
-	header := []string{"POSSIBLE DEVIATIONS", "ID", "STATE", "INSTANCES"}
-	if showSpec {
-		header = append(header, "SPEC")
-	}
-	t := cli.NewTable(header...)
-	t.Fit = p.Width
-	for _, b := range lines {
-		row := []any{b.GetPossible().GetTitle(), b.GetId(), cli.Cell{Text: b.GetState(), Style: stateStyles[b.GetState()]}, b.GetCount(), b.GetSpec()}
-		t.Row(row[:len(header)]...)
-		AddNotes(t, possibleNotes(b)...)
-	}
-	t.Write(w, p)
-	cli.Println(w, "")
-}
-
-// possibleNotes says why a line is not proved, and what would decide it; or what has settled it. Some notes may be empty.
-func possibleNotes(b *spexv1.BlindSpot) []string {
-	if b.GetState() == triage.Known || b.GetState() == triage.Fixed {
-		return BlindSpotNotes(b)
-	}
-	return []string{b.GetPossible().GetWhy(), b.GetPossible().GetRemedy(), b.GetExample().GetExplanation(), ShowTriage(triage.AsDeviation(b))}
-}

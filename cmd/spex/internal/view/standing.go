@@ -160,7 +160,8 @@ func (s Standing) JSON() []StandingJSON {
 func (s Standing) Draw(w io.Writer, p cli.Painter) {
 	for i, resp := range s.lists {
 		cli.Printf(w, "\n%s\n", p.Paint(cli.Header, s.specs[i]+", with all earlier steps:"))
-		DrawDeviations(w, p, &spexv1.ListDeviationsResponse{List: worst(resp), Summary: resp.GetSummary(), Checked: resp.GetChecked(), BlindSpots: resp.GetBlindSpots()}, false)
+		open := &spexv1.ListDeviationsResponse{List: worst(resp), Summary: resp.Summary, Checked: resp.Checked, BlindSpots: resp.BlindSpots}
+		DrawDeviations(w, p, open, ListStyle{})
 		if resp.GetSummary().GetOpen()+resp.GetSummary().GetBack() > standingRows {
 			cli.Printf(w, "'spex deviations --spec %s' lists all.\n", ShellWord(s.specs[i]))
 		}

@@ -7,72 +7,97 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// drawBlindSpots writes what was not checked, apart from possible deviations, grouped by what there is to do.
-func drawBlindSpots(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsResponse) {
-	draw := func(heading string, spots []*spexv1.BlindSpot) {
-		if len(spots) == 0 {
-			return
-		}
-		t := cli.NewTable(heading)
-		for _, b := range spots {
-			t.Row(BlindSpotTitle(b))
-			AddNotes(t, BlindSpotNotes(b)...)
-		}
-		t.Write(w, p)
-		cli.Println(w, "")
+// drawBlindSpots writes possible deviations and what else was not checked as one table, with a part for each task.
+func drawBlindSpots(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsResponse, style ListStyle) {
+	spots := slices.DeleteFunc(triage.AllBlindSpots(resp), func(b *spexv1.BlindSpot) bool {
+		return b.GetKind() == triage.NoSteps && resp.GetSummary().GetNothingChecked() // the headline says so
+	})
+	if len(spots) == 0 {
+		return
 	}
-	groups := map[string][]*spexv1.BlindSpot{}
-	for _, b := range slices.DeleteFunc(slices.Clone(resp.GetBlindSpots()), IsPossible) {
-		if b.GetKind() == triage.NoSteps && resp.GetSummary().GetNothingChecked() { // the last line says so
-			continue
-		}
-		name := b.GetTask()
-		if !slices.ContainsFunc(triage.Tasks(), func(g triage.Task) bool { return g.Name == name }) { // of another release
-			name = ""
-		}
-		groups[name] = append(groups[name], b)
+	slices.SortStableFunc(spots, compareBlindSpots)
+	header := []string{"WHAT", "ID", "STATE", "HOW MANY", "SPEC", "SINCE"}
+	if !style.ShowSpec {
+		header = slices.Delete(header, 4, 5)
 	}
-	for _, g := range triage.Tasks() {
-		draw("NOT CHECKED: "+g.Heading, groups[g.Name])
-	}
-	draw("NOT CHECKED", groups[""])
-	var rollouts, marked []*spexv1.BlindSpot
-	for _, b := range slices.DeleteFunc(slices.Clone(resp.GetMarkedBlindSpots()), IsPossible) {
-		if b.GetKind() == triage.Rollout {
-			rollouts = append(rollouts, b)
-		} else {
-			marked = append(marked, b)
+	t := cli.NewTable(header...)
+	t.Fit = p.Width
+	for i, b := range spots {
+		if i == 0 || taskIndex(b) != taskIndex(spots[i-1]) {
+			t.Section(p.Paint(cli.Header, strings.TrimSuffix("NOT CHECKED: "+triage.Heading(b.GetTask()), ": ")))
 		}
+		state := cli.Cell{Text: b.GetState(), Style: stateStyles[b.GetState()]}
+		row := []any{b.GetTitle(), b.GetId(), state, triage.Amount(b), b.GetSpec(), ShowSince(b)}
+		if !style.ShowSpec {
+			row = slices.Delete(row, 4, 5)
+		}
+		t.Row(row...)
+		AddNotes(t, blindSpotNotes(b, style)...)
 	}
-	draw("OPEN ROLLOUTS", rollouts)
-	draw("NOT CHECKED: nothing to do", marked)
-	if slices.ContainsFunc(resp.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return len(b.GetMarks()) > 0 }) {
-		cli.Printf(w, "'spex deviations ID' shows the instances of a line, and how to mark it.\n\n")
+	t.Write(w, p)
+	cli.Println(w, "")
+	if !style.Final && spots[0].GetId() != "" {
+		cli.Printf(w, "'spex deviations ID' has the details of an entry, and says how to mark it.\n\n")
 	}
 }
 
-// BlindSpotTitle says in one line what was not checked. A server of an earlier release gives it no id and no state.
-func BlindSpotTitle(b *spexv1.BlindSpot) string {
-	return strings.TrimSpace(fmt.Sprintf("%s  %s  %s%s", b.GetId(), b.GetState(), strings.TrimPrefix(b.GetSpec()+": ", ": "), b.GetText()))
+// taskIndex returns the position of a blind spot's task in a list. A task of a later release comes last.
+func taskIndex(b *spexv1.BlindSpot) int {
+	tasks := triage.Tasks()
+	if i := slices.IndexFunc(tasks, func(t triage.Task) bool { return t.Name == b.GetTask() }); i >= 0 {
+		return i
+	}
+	return len(tasks)
 }
 
-// BlindSpotNotes returns an example of what was not checked, and what clears it or has cleared it. Some may be empty.
-func BlindSpotNotes(b *spexv1.BlindSpot) []string {
+// compareBlindSpots orders blind spots by their tasks, then the worst state first, and then possible deviations before the others.
+func compareBlindSpots(a, b *spexv1.BlindSpot) int {
+	state := func(b *spexv1.BlindSpot) int { return slices.Index(triage.States(), b.GetState()) }
+	rank := func(b *spexv1.BlindSpot) int {
+		if IsPossible(b) {
+			return 0
+		}
+		return 1
+	}
+	return cmp.Or(cmp.Compare(taskIndex(a), taskIndex(b)), cmp.Compare(state(a), state(b)), cmp.Compare(rank(a), rank(b)))
+}
+
+// blindSpotNotes returns the lines below the row of a blind spot. Some may be empty.
+func blindSpotNotes(b *spexv1.BlindSpot, style ListStyle) []string {
 	decision := ShowTriage(triage.AsDeviation(b))
 	if b.GetState() == triage.Known || b.GetState() == triage.Fixed {
-		return []string{cmp.Or(decision, b.GetRemedy())}
+		return []string{cmp.Or(decision, b.GetAdvice())}
 	}
-	remedy := b.GetRemedy()
-	if b.GetInstances() > 0 {
-		remedy = fmt.Sprintf("In doubt now: %s. %s", cli.Plural(b.GetInstances(), "instance"), remedy)
+	var details string
+	hasNoPage := style.Final || b.GetId() == "" // the oldest servers give a blind spot no id
+	if hasNoPage && b.GetText() != b.GetTitle() {
+		details = cmp.Or(b.GetPossible().GetWhy(), b.GetText())
 	}
-	return []string{b.GetExample().GetExplanation(), remedy, decision}
+	return []string{triage.Example(b), details, b.GetAdvice(), decision}
+}
+
+// ShowSince says since when a blind spot exists, or returns "". If the time of its first case is lost, it gives the oldest time that is
+// known.
+func ShowSince(b *spexv1.BlindSpot) string {
+	const layout = "2006-01-02 15:04Z"
+	if first := b.GetFirstTime(); first != nil {
+		return first.AsTime().Format(layout)
+	}
+	oldest := b.GetLastTime()
+	if cases := b.GetOccurrences(); len(cases) > 0 {
+		oldest = cases[len(cases)-1].GetTime()
+	}
+	if oldest == nil {
+		return ""
+	}
+	return "before " + oldest.AsTime().Add(time.Minute).Format(layout)
 }
 
 // DrawAccounts writes what became of the records and requests of each reporter.
