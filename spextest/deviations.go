@@ -96,7 +96,7 @@ func (c *config) reportPossible(prefix string, b *spexv1.BlindSpot, fails bool) 
 		count += ", last " + ids.describe(last)
 	}
 	fmt.Fprintf(c.output, "%sPOSSIBLE DEVIATION: %s (%s)\n", prefix, termtext.Visible(p.GetTitle()), count)
-	c.printNotes(triage.Example(b), p.GetWhy(), p.GetRemedy())
+	c.printNotes(triage.Evidence(b), p.GetWhy(), p.GetRemedy())
 	if !fails {
 		fmt.Fprintln(c.output, "  It fails the run only with the option FailOnUnchecked.")
 	}

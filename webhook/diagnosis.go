@@ -64,7 +64,7 @@ func (s *Sender) newestCase(ctx context.Context, c Cluster, m *format.Message) s
 	}
 	for _, b := range triage.AllBlindSpots(list) {
 		if b.GetId() == m.Deviation {
-			return triage.Example(b)
+			return triage.Evidence(b)
 		}
 	}
 	return ""

@@ -17,7 +17,7 @@ func (s *standing) possible() (lines []string) {
 	for _, key := range s.specs {
 		for _, b := range s.lists[key].GetBlindSpots() {
 			if view.IsPossible(b) {
-				words := strings.TrimSpace(b.GetText()+" "+triage.Example(b)) + " " + b.GetAdvice()
+				words := strings.TrimSpace(b.GetText()+" "+triage.Evidence(b)) + " " + b.GetAdvice()
 				text := fmt.Sprintf("%s/%s: %s: %s", key.namespace, key.name, b.GetId(), words)
 				lines = append(lines, termtext.Visible(text))
 			}

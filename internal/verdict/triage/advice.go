@@ -73,7 +73,7 @@ type guide struct {
 	task, group string
 	// marks has the states that a user may give the blind spot. A kind without any ends by itself, or says that the list is not complete.
 	marks []string
-	// title says what was not checked. {rule}, {source} and {reporter} stand for these names.
+	// title says what was not checked. {rule}, {source} and {reporter} stand for these names, and {error} for that of a refusal.
 	title string
 	// clause sums up all blind spots of the kind in the headline of a list. blindSpotClauses says what the words in braces stand for.
 	clause string
@@ -186,11 +186,11 @@ var guides = map[string]guide{
 		advice: "Correct the mapping or the records, which the log of 'spex ingest' names.", more: thenMark,
 	},
 	SourceLost + " edited": {
-		marks: eventMarks, title: "source {source} saw edits of rows that were already counted", unit: "change",
+		marks: eventMarks, title: "source {source} changed rows that were counted", unit: "change",
 		advice: "Tell the mapping how to take back a row that was counted, as with 'undo'.", more: thenMark,
 	},
 	SourceLost + " unknown_value": {
-		marks: eventMarks, title: "source {source} has values that its mapping does not know", unit: "record",
+		marks: eventMarks, title: "source {source} has unknown values", unit: "record",
 		advice: "Add the new values to the mapping, and restart 'spex ingest'.", more: "For a file or a topic, restart it with --read-again.",
 	},
 	SourceLost + " rival_column": {
@@ -214,11 +214,11 @@ var guides = map[string]guide{
 	},
 	Refused: {
 		task: taskSend, group: groupReporter, marks: eventMarks, unit: "step",
-		title: "steps from {reporter} were refused", clause: "{amount} refused",
+		title: "steps from {reporter} were refused: {error}", clause: "{amount} refused",
 		advice: "Correct the error that Spex returned for each step, and send the step again.", more: sendAsItWas,
 	},
 	Refused + " " + malformedSteps: {
-		marks: eventMarks, title: "steps from {reporter} were refused", unit: "step",
+		marks: eventMarks, title: "steps from {reporter} were refused: {error}", unit: "step",
 		advice: "Correct the error that Spex returned for each step, and send the step again.",
 		more:   "Spex may not recognise the corrected steps, so mark this fixed afterwards.",
 	},
@@ -358,6 +358,11 @@ var guides = map[string]guide{
 		more: "A fault that their earlier steps could explain is listed as a possible deviation. " +
 			"If these instances are new, report their beginnings instead: in a mapping, set 'begins'.",
 	},
+	Adoption + " " + prunedTotals: {
+		marks: eventMarks, title: "instances were adopted without their earlier steps", unit: "instance",
+		advice: "Raise prune_timeout if these instances were pruned too early, and then mark this fixed.",
+		more:   "prune_timeout must exceed the longest pause between two steps. Migrate the running instances after you change it.",
+	},
 	Unseen: {
 		task: taskAccept, group: groupReporter, marks: eventMarks, unit: "instance",
 		title: "rules have not seen all steps of some instances", clause: "{amount} with unseen steps",
@@ -415,8 +420,10 @@ func specialGuide(kind, special string) guide {
 
 // describeRow sets the Title, the Task and the Advice of a blind spot.
 func (g guide) describeRow(b *spexv1.BlindSpot) {
-	source := strconv.Quote(cmp.Or(b.Source, b.Reporter))
-	title := strings.NewReplacer("{rule}", strconv.Quote(b.Rule), "{source}", source, "{reporter}", b.Reporter).Replace(g.title)
+	title := strings.NewReplacer(
+		"{rule}", strconv.Quote(b.Rule), "{source}", strconv.Quote(cmp.Or(b.Source, b.Reporter)), "{reporter}", b.Reporter,
+		"{error}", strings.ReplaceAll(b.Reason, "_", " "),
+	).Replace(g.title)
 	if b.Possible != nil {
 		title = "possible deviation: " + b.Possible.GetTitle()
 	}
@@ -438,13 +445,16 @@ func CompleteRows(spots []*spexv1.BlindSpot) {
 	}
 }
 
-// Example returns the sentence about the newest case of a possible deviation or of an unchecked rule, which has the values or names what
-// was missing. It returns "" for other blind spots, whose examples only name an instance.
-func Example(b *spexv1.BlindSpot) string {
-	if b.GetPossible() == nil && b.GetKind() != RuleUnchecked {
-		return ""
+// Evidence returns the sentence without which the advice for a blind spot cannot be followed, or "": the values of a possible deviation,
+// what an unchecked rule lacked, the formula that a rule probably means, or a source's own words.
+func Evidence(b *spexv1.BlindSpot) string {
+	switch kind := b.GetKind(); {
+	case b.GetPossible() != nil, kind == RuleUnchecked:
+		return b.GetExample().GetExplanation()
+	case kind == RuleCannotFail, kind == SourceLost && b.GetReason() == "":
+		return b.GetText()
 	}
-	return b.GetExample().GetExplanation()
+	return ""
 }
 
 // WhatToDo returns the heading of a blind spot's task and its advice, for a text that is not ordered by these headings.

@@ -70,21 +70,21 @@ func showCourse(course []int64, periods *spexv1.Periods) string {
 // that mark it.
 func drawBlindSpot(w io.Writer, p cli.Painter, b *spexv1.BlindSpot, resp *spexv1.ListDeviationsResponse) {
 	paragraph := func(texts ...string) {
-		for _, text := range texts {
+		for _, text := range slices.Compact(texts) {
 			if text != "" {
-				fmt.Fprintln(w, cli.Fold(text, "  ", "", p.Width))
+				cli.Printf(w, "%s\n", cli.Painted(cli.Fold(text, "  ", "", p.Width)))
 			}
 		}
 	}
 	cli.Printf(w, "%s  %s  %s\n", b.GetId(), b.GetState(), b.GetTitle())
-	paragraph(triage.Example(b), cmp.Or(b.GetPossible().GetWhy(), b.GetText()), view.ShowTriage(triage.AsDeviation(b)))
+	paragraph(triage.Evidence(b), cmp.Or(b.GetPossible().GetWhy(), b.GetText()), view.ShowTriage(triage.AsDeviation(b)))
 
 	extent := cmp.Or(triage.Amount(b), "Listed") + " in " + cmp.Or(b.GetSpec(), "the namespace")
 	if since := view.ShowSince(b); since != "" {
 		extent += " since " + since
 	}
 	cli.Printf(w, "\n%s%s\n", extent, showCourse(b.GetCourse(), resp.GetPeriods()))
-	if n := b.GetInstances(); n > 0 {
+	if n := b.GetInstances(); n > 0 && cli.Plural(n, "instance") != triage.Amount(b) {
 		cli.Printf(w, "It still concerns %s.\n", cli.Plural(n, "instance"))
 	}
 
@@ -92,7 +92,7 @@ func drawBlindSpot(w io.Writer, p cli.Painter, b *spexv1.BlindSpot, resp *spexv1
 	paragraph(b.GetRemedy(), fmt.Sprintf("See %s in docs/verdicts.md#not-checked.", triage.Name(b)))
 
 	details := map[*spexv1.Occurrence]string{}
-	if triage.Example(b) != "" && len(b.GetOccurrences()) > 1 { // the example has the values of a single instance
+	if view.IsPossible(b) && len(b.GetOccurrences()) > 1 { // the example has the values of a single instance
 		rules := versionsOfRule(&spexv1.DeviationInfo{Spec: b.GetSpec(), Rule: b.GetPossible().GetRule()}, resp)
 		for _, o := range b.GetOccurrences() {
 			details[o] = valuesOf(o, rules)

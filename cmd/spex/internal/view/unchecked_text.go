@@ -80,7 +80,7 @@ func blindSpotNotes(b *spexv1.BlindSpot, style ListStyle) []string {
 	if hasNoPage && b.GetText() != b.GetTitle() {
 		details = cmp.Or(b.GetPossible().GetWhy(), b.GetText())
 	}
-	return []string{triage.Example(b), details, b.GetAdvice(), decision}
+	return slices.Compact([]string{triage.Evidence(b), details, b.GetAdvice(), decision})
 }
 
 // ShowSince says since when a blind spot exists, or returns "". If the time of its first case is lost, it gives the oldest time that is
