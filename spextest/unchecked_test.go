@@ -52,15 +52,15 @@ func TestWhatWasNotChecked(t *testing.T) {
 		code          int
 	}{
 		"adopted":               {run: adopt, want: "shown 1 of 2 transitions of the specification; missing:\n    new --[pay]-> paid\n"},
-		"held":                  {run: held, want: "NOT CHECKED: 1 step still held", code: 1},
-		"held in a part":        {run: held, partial: "-run", want: "NOT CHECKED: 1 step still held", code: 1},
-		"held, only reported":   {run: held, options: []Option{ReportOnly()}, want: "1 step still held"},
-		"misspelt":              {run: pay("Amount"), want: "sale: rule unchecked: positive"},
-		"misspelt, strict":      {run: pay("Amount"), options: strict, partial: "-run", want: "NOT CHECKED: rule unchecked: positive", code: 1},
+		"held":                  {run: held, want: "NOT CHECKED: steps wait for earlier steps", code: 1},
+		"held in a part":        {run: held, partial: "-run", want: "NOT CHECKED: steps wait for earlier steps", code: 1},
+		"held, only reported":   {run: held, options: []Option{ReportOnly()}, want: "steps wait for earlier steps"},
+		"misspelt":              {run: pay("Amount"), want: `sale: rule "positive" could not be checked`},
+		"misspelt, strict":      {run: pay("Amount"), options: strict, partial: "-run", want: `NOT CHECKED: rule "positive" could not`, code: 1},
 		"checked, strict":       {run: pay("amount"), options: strict, want: "allows all"},
-		"unused rule":           {run: adopt, options: strict, want: "NOT CHECKED: no test has decided the rule", code: 1},
-		"unused rule in a part": {run: adopt, options: strict, partial: "-run", want: "sale: no test has decided the rule"},
-		"no step":               {options: strict, want: "sale: NOT CHECKED: No step", code: 1},
+		"unused rule":           {run: adopt, options: strict, want: `NOT CHECKED: rule "positive" has not run`, code: 1},
+		"unused rule in a part": {run: adopt, options: strict, partial: "-run", want: `sale: rule "positive" has not run`},
+		"no step":               {options: strict, want: "sale: NOT CHECKED: no steps", code: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out bytes.Buffer

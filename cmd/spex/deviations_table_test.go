@@ -449,7 +449,7 @@ func TestANewRuleThatOlderInstancesLackIsABlindSpot(t *testing.T) {
 	d.apply(plain + "rules: [{name: light, action: weigh, require: data.kilos <= 30}]\n")
 	d.spex("instance", "init", "parcel", "newer")
 	d.spex("instance", "transition", "newer", "weigh", "--data", "kilos=1")
-	if text := d.fails("deviations", "--fail-on-unchecked"); !strings.Contains(text, "do not reach 1 running instance") {
+	if text := d.fails("deviations", "--fail-on-unchecked"); !strings.Contains(text, "1 instance without the newest rules") {
 		t.Error(text)
 	}
 	d.spex("spec", "migrate", "parcel")

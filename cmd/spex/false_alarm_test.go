@@ -157,11 +157,11 @@ func TestAFalseAlarmRaisesItsTimeLimit(t *testing.T) {
 			}
 			paidAgo("b", 4*time.Hour)
 			s.steps("b sent")
-			s.says("deviations", cli.ExitOK, "fixed 1 order")
+			s.says("deviations --state fixed", cli.ExitOK, "fixed 1 order")
 			if c.flags == "" {
 				paidAgo("c", 6*time.Hour)
 				s.steps("c sent")
-				s.says("deviations", cli.ExitOK, " 2 order") // the new limit is checked
+				s.says("deviations --state fixed,back,open", cli.ExitOK, " 2 order") // the new limit is checked
 			}
 		})
 	}
@@ -214,7 +214,7 @@ func TestAFalseAlarmIsNeverHalfAccepted(t *testing.T) {
 		return serve()
 	})
 	s.says(command+" --addr "+noMigration.Addr(), cli.ExitFailed, "run the command again", "!is fixed")
-	s.says("deviations", cli.ExitOK, "allowed since version 2")
+	s.says("deviations --state fixed", cli.ExitOK, "allowed since version 2")
 	s.says(command, cli.ExitOK, "1 instance moved", "2 finished instances will move", "is fixed")
 }
 

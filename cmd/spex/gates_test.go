@@ -207,5 +207,5 @@ func TestAGateNoticesAMappingThatHasJustStopped(t *testing.T) {
 	mark := &spexv1.SetWatermarkRequest{Source: "log", Specs: []string{"sale"}, ReadUntil: timestamppb.New(clock.now())}
 	s.must(s.client().SetWatermark(t.Context(), mark))
 	clock.skipped.Add(int64(8 * time.Second)) // the list names a source after ten
-	s.says(cli.ExitNo, "deviations --fail-on-deviation", `the source "log" is behind or stopped`)
+	s.says(cli.ExitNo, "deviations --fail-on-deviation", `source "log" is behind or stopped`)
 }

@@ -61,7 +61,7 @@ func erasedSession(s session, more string) {
 	// A new record adopts the identifier. The old records stay away, and their absence breaks no rule.
 	s.sh.stdin += fmt.Sprintf(`{"bill":"a","did":"credit","sum":5,"at":%q,"v":9}`+"\n", serverEpoch.AddDate(50, 0, 0).Format("2006-01-02T15:04:05Z"))
 	for range 2 {
-		s.says("ingest m.yaml --read-again", 0, "No deviations", "before the instance was adopted")
+		s.says("ingest m.yaml --read-again", 0, "No deviations", "possible deviation", "report its beginning")
 		s.says("instance get a -o json", 0, `"seq": 2`, `"adopted": true`, "covered")
 	}
 }

@@ -26,5 +26,5 @@ rules: [{name: warned, action: fail, expect: warn, within: 1h}]
 	s.says("spec apply job.yaml", 0)
 	s.writeMapping("state: e.status")
 	s.sh.stdin = `{"job":1,"status":"ended"}`
-	s.says("ingest m.yaml --fail-on-unchecked", 1, "1 rule unchecked")
+	s.says("ingest m.yaml --fail-on-unchecked", 1, "1 instance adopted")
 }

@@ -90,7 +90,7 @@ func placedTimesSession(s session) {
 	s.bills("", everyBill, "a charge 50 1000", "a close 0 2000", "a credit 1 1500")
 	s.says("ingest m.yaml --fail-on-deviation --fail-on-unchecked", 0, "steps 3 (2 taken, 1 began)")
 	s.bills("", everyBill, "b charge 50 1000", "b credit 1 1200", "b close 0 1100")
-	s.says("ingest m.yaml", 0, "No deviations", "1 possible deviation", "set clock_skew in the mapping")
+	s.says("ingest m.yaml", 0, "No deviations", "1 possible deviation", "Set clock_skew in the mapping")
 	s.bills("", everyBill, "c charge 50 1000", "c credit 1 2000", "c close 0 1100")
 	s.says("ingest m.yaml", 0, "forbidden: closed --[credit]->")
 }
@@ -146,7 +146,8 @@ func olderSession(s session) {
 	s.bills("", everyBill, "a close 0 7000", "a credit 1 6999", "a charge 50 1", "b charge 1 1")
 	s.says("ingest m.yaml --fail-on-deviation", 1, "2 dropped as out of order", "newest first", "place=stdin:2", "!forbidden")
 	s.says("ingest m.yaml --fail-on-deviation", 1, "4 already read", "2 steps out of order")
-	s.says("deviations --fail-on-unchecked", 1, "dropped 2 steps that came after later ones", `"a"`, "2 steps dropped as out of order")
+	s.says("deviations --fail-on-unchecked", 1, "were out of order", "open 2 steps", "2 steps dropped as out of order")
+	s.says("deviations --summary -o json", 0, "dropped 2 steps that came after later ones", `"examples": [ "a"`)
 	s.says("instance get a", 0, "state closed")
 	s.bills("", everyBill, "a charge 50 1", "a credit 1 6999", "a close 0 7000")
 	s.says("ingest m.yaml --read-again --fail-on-deviation", 0, "steps 3 (2 taken, 1 began)", "!dropped", "!gap")

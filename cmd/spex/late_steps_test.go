@@ -80,5 +80,5 @@ func TestCommandsShowLateSteps(t *testing.T) {
 	if r := report("fixed", "pay", 10*time.Second); r.GetEffect() != client.EffectOutOfOrder || !strings.Contains(r.GetExplanation(), "not checked") {
 		t.Errorf("the step that cannot take its place: %v", r)
 	}
-	s.says("deviations", 0, "not checked 1 step that arrived too late", "!--read-again")
+	s.says("deviations", 0, "steps arrived too late to be checked", "open 1 step", "!--read-again")
 }

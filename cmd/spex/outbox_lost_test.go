@@ -41,14 +41,14 @@ func TestCommandsShowLostCommits(t *testing.T) {
 		t.Fatal(list, err)
 	}
 	line := view.LostLines(list)[0]
-	d.says("deviations --fail-on-deviation", 0, `"outbox.till" has lost commits of 2 instances`)
+	d.says("deviations --fail-on-deviation", 0, `"outbox.till" lost commits `+line.Id+" open 2 instances")
 	d.says("deviations --fail-on-unchecked", 1, "2 instances with a lost commit")
 	d.says("deviations --summary", 0, "!source outbox.till")
 	d.says("instance list --where "+line.Where, 0, "=early", "lost commit", "!healthy")
 	d.says("instance get pruned", 0, `"outbox.till" has lost "bill"`, "!too late")
 	d.says("instance get pruned -o json", 0, `"lost_commits": [`, `"source": "outbox.till"`, "!too_late")
 	d.says("deviations instances "+line.Id, 3, "spex outbox lost")
-	d.says("deviations mark known "+line.Id+" --owner desk --note failover", 3, "mark this line fixed")
+	d.says("deviations mark known "+line.Id+" --owner desk --note failover", 3, "mark this fixed")
 	d.says("deviations mark fixed "+line.Id, 0)
 	d.says("deviations --fail-on-unchecked", 0)
 

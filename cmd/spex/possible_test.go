@@ -81,12 +81,13 @@ func TestCommandsShowPossibleDeviations(t *testing.T) {
 	id := p.GetId()
 	const bill, renew = "closed --[bill]-> closed", "closed --[renew]-> closed"
 
-	d.says("deviations --fail-on-deviation", 0, "POSSIBLE DEVIATIONS ID STATE INSTANCES SPEC "+bill+" "+id+" open 2 plan "+p.GetWhy()+" "+p.GetRemedy(), renew, "2 possible deviations", "!NOT CHECKED")
+	d.says("deviations --fail-on-deviation", 0, "NOT CHECKED: Change what you report WHAT ID STATE HOW MANY SPEC SINCE",
+		"possible deviation: "+bill+" "+id+" open 2 instances plan 20", p.GetRemedy(), renew, "2 possible deviations")
 	d.says("deviations --fail-on-unchecked", 1, "not everything was checked: 2 possible deviations")
 	d.says("deviations -o json", 0, "[]", "leaves out 2 possible deviations")
 	d.says("deviations --summary -o json", 0, `"possible": 2`, `"title": "`+bill, `"kind": "order_unknown"`, "!leaves out")
 	d.says("deviations "+id, 0, bill, "billed-1 2", "billed-2 2", "spex instance get billed-2", "mark known "+id, "!renewed")
-	d.says("deviations "+id, 0, "See clocks in docs/verdicts.md#not-checked")
+	d.says("deviations "+id, 0, p.GetWhy(), "Change what you report "+p.GetRemedy(), "See clocks in docs/verdicts.md#not-checked")
 	d.says("deviations instances "+id, 0, "billed-1 closed 2 ", "billed-2 closed 2 ", "2 instances with", "!renewed", "!healthy")
 	d.says("deviations instances --limit 1 -o json "+id, 0, `"instances": 2`, `"id": "billed-2"`, `"seq": 2`, "!billed-1")
 	d.says("deviations instances --csv "+id, 2, "use -o json")
@@ -105,8 +106,8 @@ func TestCommandsShowPossibleDeviations(t *testing.T) {
 	d.says("watch --from oldest --kind possible_deviation --limit 3 -o json", 0, `"possible":{"id":"`+id)
 
 	d.says("deviations mark known "+id+" --owner desk --note handover", 0, id+" is known")
-	d.says("deviations --spec plan", 0, "POSSIBLE DEVIATIONS ID STATE INSTANCES "+renew)
-	d.says("deviations --fail-on-unchecked", 1, renew, "open 1 plan", id+" known 2 plan", "for desk: handover", "checked: 1 possible deviation", "!NOT CHECKED")
+	d.says("deviations --spec plan", 0, "WHAT ID STATE HOW MANY SINCE possible deviation: "+renew)
+	d.says("deviations --fail-on-unchecked", 1, renew, "open 1 instance plan", id+" known 2 instances plan", "for desk: handover", "checked: 1 possible deviation")
 }
 
 // The command, the web UI and both clients are tested with this table.
@@ -236,5 +237,5 @@ func TestTextsNameTheOneCauseOfAnUncheckedRule(t *testing.T) {
 	cure := missingstep.Cure(missingstep.Adoption)
 	d.says("instance transition a bill --data month=3", 0, cure, "!mocked")
 	d.says("instance get a", 0, cure, "!mocked")
-	d.says("deviations", 0, cure, "!mocked")
+	d.says("deviations", 0, "NOT CHECKED: Accept the unknown past, once", "instances were adopted", "!mocked")
 }

@@ -45,7 +45,7 @@ func TestARightInstanceKeepsTheRuleForAllOthers(t *testing.T) {
 		s.says("spec amend --instance a --dry-run", cli.ExitOK, "if method is transfer", "would be fixed")
 		s.order("c", "transfer", 9, false)
 		s.says("spec amend --instance a", cli.ExitOK, "if method is transfer", "is fixed")
-		s.says("deviations --fail-on-deviation --fail-on-unchecked", cli.ExitNo, "has decided nothing yet", "!open 3")
+		s.says("deviations --fail-on-deviation --fail-on-unchecked", cli.ExitNo, "has not run yet", "!open 3")
 		s.order("d", "transfer", 9, true)
 		s.order("e", "card", 10, true)
 		s.says("deviations --fail-on-deviation --fail-on-unchecked", cli.ExitOK)

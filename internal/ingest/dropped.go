@@ -15,7 +15,7 @@ const (
 		"Put them in order, oldest first, and use --read-again. If only clocks differ, set clock_skew in the mapping. " +
 		"With position, a record is also dropped if another one has had its number"
 	noteIgnore = "if the mapping leaves these records out on purpose, it can stay as it is: give 'spex ingest' --ignore VALUE or --ignore any, " +
-		"or mark the line under NOT CHECKED as known"
+		"or mark the entry under NOT CHECKED as known"
 	noteUnplaced      = "steps of unknown instances are skipped, since their action may lead to several states: give the mapping a state, or begins"
 	noteMaybeErased   = "steps are dropped that may be of erased instances: Spex keeps no identifiers of these, and cannot tell for sure"
 	noteMaybeRepeated = "steps that count once are dropped, since Spex cannot tell whether their rows have counted before, and their totals become unknown: " +

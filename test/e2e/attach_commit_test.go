@@ -73,7 +73,7 @@ func TestAttachAcrossAKillAndAGap(t *testing.T) {
 	work(9, 39)
 	ingest = follow("--read-again")
 	d.awaitSlot()
-	if list := run("spex deviations"); strings.Contains(list, "unchecked") || strings.Contains(ingest.output(), "not checked") {
+	if list := run("spex deviations"); strings.Contains(list, "not fully checked") || strings.Contains(ingest.output(), "not checked") {
 		t.Errorf("not all was checked:\n%s\n%s", list, ingest.output())
 	}
 	ingest.end(syscall.SIGTERM)
@@ -88,7 +88,7 @@ func TestAttachAcrossAKillAndAGap(t *testing.T) {
 	states, flagged := d.histories()
 	want := []string{"bill-33", "bill-36", "bill-39", "bill-42", "bill-45"}
 	list := run("spex deviations")
-	if got := slices.Sorted(maps.Keys(flagged)); !slices.Equal(got, want) || strings.Contains(list, `" is unchecked`) {
+	if got := slices.Sorted(maps.Keys(flagged)); !slices.Equal(got, want) || strings.Contains(list, "could not be checked") {
 		t.Errorf("flagged %v\n%s\n%s", got, list, ingest.output())
 	}
 	if rows := len(d.sql("select id from bills")); len(states) != rows {

@@ -100,7 +100,7 @@ func TestAttachToHabitsOfSchemas(t *testing.T) {
 	if got := slices.Sorted(maps.Keys(flagged)); !slices.Equal(got, []string{"rent_lease-5", "rent_lease-91"}) {
 		t.Errorf("flagged %v\n%s", got, run("spex deviations"))
 	}
-	if doubt := regexp.MustCompile(`gap|not checked|unchecked|bad record`); doubt.MatchString(log + run("spex deviations")) {
+	if doubt := regexp.MustCompile(`gap|not (fully )?checked|unchecked|bad record`); doubt.MatchString(log + run("spex deviations")) {
 		t.Errorf("not all was checked:\n%s\n%s", log, run("spex deviations"))
 	}
 	ingest.end(syscall.SIGTERM)

@@ -161,7 +161,7 @@ func TestAttach(t *testing.T) {
 	if got := slices.Sorted(maps.Keys(flagged)); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		t.Errorf("flagged %v\nwant %v\n%s", got, want, run(0, "spex deviations"))
 	}
-	if out := run(0, "spex deviations"); strings.Contains(out, `" is unchecked`) || strings.Contains(ingest.output(), "bad record") {
+	if out := run(0, "spex deviations"); strings.Contains(out, "could not be checked") || strings.Contains(ingest.output(), "bad record") {
 		t.Errorf("not all was checked:\n%s\n%s", out, ingest.output())
 	}
 
@@ -249,9 +249,9 @@ insert into payments (order_id, status, amount) select id, (array['settled', 'fa
 	d.sql("update orders set total = 1 where id = 2; update orders set total = 900 where id = 6; delete from orders where id in (3, 4)")
 	d.sql("insert into payments (order_id, status, amount) values (8, 'booked', 1)")
 	d.awaitSlot()
-	list := strings.Join(strings.Fields(run("spex deviations")), " ")
+	list := strings.Join(strings.Fields(run(listWithDetails)), " ")
 	expectParts(t, list, `of "order-2" breaks rule "payments-within-total"`, `deleted in the state "open"`, "add booked to ignore", "are in no total")
-	if strings.Contains(list, "order-6") || strings.Contains(list, `" is unchecked`) {
+	if strings.Contains(list, "order-6") || strings.Contains(list, "could not be checked") {
 		t.Error(list)
 	}
 	ingest.end(syscall.SIGTERM)

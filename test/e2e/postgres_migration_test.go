@@ -8,11 +8,14 @@ import (
 	"testing"
 )
 
-// awaitListed waits until the list of deviations has a text.
+// listWithDetails prints the list of deviations, and then the details of each entry.
+const listWithDetails = `sh -c 'spex deviations; for id in $(spex deviations | grep -oE "\b[0-9a-f]{10}\b"); do spex deviations $id; done'`
+
+// awaitListed waits until the list of deviations, or the details of an entry, have a text.
 func (d *database) awaitListed(text string) {
 	d.Helper()
 	d.await("the list to say "+text, func() bool {
-		list := d.shell("spex deviations")
+		list := d.shell(listWithDetails)
 		<-list.done
 		return strings.Contains(strings.Join(strings.Fields(list.output()), " "), text)
 	})

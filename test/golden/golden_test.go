@@ -61,11 +61,19 @@ var changing = map[string]bool{"read": true, "reads": true, "acknowledged_shards
 // wrongAdvice is what v0.6.0 said of close steps. A lower tolerance decides none of them.
 const wrongAdvice = " Also check your clocks, and lower clock_tolerance if they agree."
 
-// A line whose cause goes on, such as that of the rule "refilled", said endsByItself until v0.6.0.
-const (
-	endsByItself = "This line ends when its instances finish in a later step or are gone, or when the rule changes."
-	goesOn       = "This keeps happening, so the line does not end with its instances."
-)
+// isRewritten reports whether a field of an object is advice or a summary for people, which was written anew after v0.7.0. It may say
+// anything, but not nothing.
+func isRewritten(object map[string]any, field string) bool {
+	switch field {
+	case "remedy", "headline", "unchecked_gate":
+		return true
+	case "why": // of a possible deviation
+		return object["remedy"] != nil
+	case "text": // the first two quote that field
+		return object["possible"] != nil || object["kind"] == "possible_deviation" || object["kind"] == "learning"
+	}
+	return false
+}
 
 // explainedSince has the sentences of two possible deviations, whose examples only pointed at their steps until v0.7.0.
 var explainedSince = map[string]string{
@@ -81,8 +89,8 @@ func lost(path string, before, now any) (list []string) {
 	case map[string]any:
 		now, _ := now.(map[string]any)
 		for field, value := range before {
-			if remedy, _ := value.(string); field == "remedy" && before["rule"] == "refilled" {
-				value = strings.Replace(remedy, endsByItself, goesOn, 1)
+			if text, _ := now[field].(string); text != "" && value != "" && isRewritten(before, field) {
+				continue
 			}
 			if !changing[field] {
 				list = append(list, lost(path+"."+field, value, now[field])...)

@@ -78,8 +78,8 @@ func (d rentalDesk) lists(want string) *spexv1.BlindSpot {
 	var got []string
 	for _, b := range triage.AllBlindSpots(resp) {
 		got = append(got, b.Kind+" "+b.State)
-		if !triage.IsID(b.Id) || b.Remedy == "" || b.Group == "" {
-			d.t.Errorf("a line lacks its id, its remedy or its group: %v", b)
+		if !triage.IsID(b.Id) || slices.Contains([]string{b.Remedy, b.Group, b.Title, b.Task, b.Advice}, "") {
+			d.t.Errorf("a line lacks its id or some of its words: %v", b)
 		}
 	}
 	fails := strings.Contains(want, triage.Open) || strings.Contains(want, triage.Back)
@@ -130,7 +130,7 @@ func TestAnUncheckedRuleEndsWithItsInstances(t *testing.T) {
 			}
 			end(d)
 			d.lists("rule_unchecked fixed")
-			if headline := d.list(&spexv1.ListDeviationsRequest{}).Summary.Headline; !strings.Contains(headline, "earlier: 1 rule unchecked") {
+			if headline := d.list(&spexv1.ListDeviationsRequest{}).Summary.Headline; !strings.Contains(headline, "earlier: 1 rule not fully checked") {
 				d.t.Errorf("the headline hides it: %s", headline)
 			}
 			if d.list(&spexv1.ListDeviationsRequest{WithEnded: true}).Summary.UncheckedGate == "" {

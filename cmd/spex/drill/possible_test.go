@@ -36,7 +36,7 @@ func TestADrillNamesPossibleDeviationsAndFailsOnlyAsUnchecked(t *testing.T) {
 	}
 	d.before = list(1)
 	report := &drill.Report{OK: true, Outages: []drill.Outage{{Fault: fault}}, Deviations: d.windows.Sorted([]drill.Fault{fault})}
-	g := d.decide(report.Deviations, list(9, &spexv1.BlindSpot{Kind: triage.OrderUnknown, Id: "race", Count: 2, Text: "Its text.", Possible: race}))
+	g := d.decide(report.Deviations, list(9, &spexv1.BlindSpot{Kind: triage.OrderUnknown, Id: "race", Count: 2, Text: "Its text.", Advice: race.Remedy, Possible: race}))
 	if g.deviation != nil || g.unchecked == nil || g.possible != 1 {
 		t.Errorf("the gates: %+v", g)
 	}

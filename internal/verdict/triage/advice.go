@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/settle"
@@ -446,13 +447,20 @@ func CompleteRows(spots []*spexv1.BlindSpot) {
 }
 
 // Evidence returns the sentence without which the advice for a blind spot cannot be followed, or "": the values of a possible deviation,
-// what an unchecked rule lacked, the formula that a rule probably means, or a source's own words.
+// what an unchecked rule lacked, the formula that a rule probably means, the checks that a rollout pauses, or a source's own words.
 func Evidence(b *spexv1.BlindSpot) string {
-	switch kind := b.GetKind(); {
-	case b.GetPossible() != nil, kind == RuleUnchecked:
+	switch b.GetKind() {
+	case RuleUnchecked:
 		return b.GetExample().GetExplanation()
-	case kind == RuleCannotFail, kind == SourceLost && b.GetReason() == "":
+	case RuleCannotFail, RivalColumn, Rollout, Suspended:
 		return b.GetText()
+	case SourceLost:
+		if slices.Contains([]string{"", RivalColumn, ledger.Edited.String()}, b.GetReason()) {
+			return b.GetText()
+		}
+	}
+	if b.GetPossible() != nil {
+		return b.GetExample().GetExplanation()
 	}
 	return ""
 }

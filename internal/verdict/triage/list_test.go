@@ -121,8 +121,8 @@ func TestHeadlinesAndGates(t *testing.T) {
 		headline, gates string
 	}{
 		{func(*world) {}, "No deviations" + checked, ""},
-		{func(w *world) { w.Rules[0].Counts.Unchecked = 3 }, "No deviations" + checked + "; 1 rule unchecked for 12 %", "u"},
-		{func(w *world) { w.Rules[0].Counts = &typesv1.RuleCounts{Passed: 999, Unchecked: 1} }, "No deviations" + checked + "; 1 rule unchecked for less than 1 %", "u"},
+		{func(w *world) { w.Rules[0].Counts.Unchecked = 3 }, "No deviations" + checked + "; 1 rule not fully checked", "u"},
+		{func(w *world) { w.Rules[0].Counts = &typesv1.RuleCounts{Passed: 999, Unchecked: 1} }, "No deviations" + checked + "; 1 rule not fully checked", "u"},
 		{func(w *world) { w.Rules[0].Rule = &typesv1.Rule{Name: "once", Require: "else"} }, "No deviations" + checked + "; 1 rule never ran", "u"},
 		{func(w *world) { w.Checked[0].LastStepTime = at(-20) }, "No deviations" + checked + "; 1 specification without recent steps", "u"},
 		{func(w *world) { w.Specs["order"].Versions[0].Learning = true }, "No deviations" + checked + "; 1 specification still learning", "u"},

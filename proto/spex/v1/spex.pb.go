@@ -7245,9 +7245,9 @@ type BlindSpot struct {
 	// As in DeviationInfo.
 	State  string  `protobuf:"bytes,51,opt,name=state,proto3" json:"state,omitempty"`
 	Triage *Triage `protobuf:"bytes,52,opt,name=triage,proto3" json:"triage,omitempty"`
-	// What there is to do: "cluster", "source", "reporter", "specification" or "wait".
+	// Whose matter it is: "cluster", "source", "reporter", "specification" or "wait".
 	Group string `protobuf:"bytes,53,opt,name=group,proto3" json:"group,omitempty"`
-	// What ends it, in a sentence or two.
+	// The advice, and what else helps, in a few sentences.
 	Remedy string `protobuf:"bytes,54,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	// The states that MarkDeviations can give it, besides "open".
 	Marks []string `protobuf:"bytes,55,rep,name=marks,proto3" json:"marks,omitempty"`
@@ -7636,7 +7636,7 @@ func (x *Account) GetCameAgain() map[string]uint64 {
 // of a request. Its states and its limit do not change it.
 type DeviationSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// All this in a line: "No deviations in 1,204 steps of 310 instances; 1 rule unchecked for 12 %".
+	// All this in a line: "No deviations in 1,204 steps of 310 instances; 1 rule not fully checked".
 	Headline string `protobuf:"bytes,1,opt,name=headline,proto3" json:"headline,omitempty"`
 	// How many deviations are in each state.
 	Back  uint32 `protobuf:"varint,2,opt,name=back,proto3" json:"back,omitempty"`

@@ -24,6 +24,7 @@ func TestEachPossibleDeviationIsAFindingWithItsOwnName(t *testing.T) {
 			line(triage.OrderUnknown, "close_steps", "bill"), line(triage.OrderUnknown, "clocks", "bill"), line(triage.LacksStep, "dropped", "bill"),
 		},
 	}}}
+	triage.CompleteRows(all[0].list.BlindSpots)
 	names := []string{"possible deviation: bill (close_steps)", "possible deviation: bill (clocks)", "possible deviation: bill (lacks_step)"}
 	for _, strict := range []bool{false, true} {
 		o := Options{gates: view.Gates{Deviation: true, Unchecked: strict}}
@@ -39,7 +40,7 @@ func TestEachPossibleDeviationIsAFindingWithItsOwnName(t *testing.T) {
 		}
 		var text strings.Builder
 		o.drawing(all)(&text, cli.Painter{})
-		if got := text.String(); strings.Count(got, "\nbill ") != len(names) || strings.Contains(got, "without --fail-on-unchecked: 3 possible deviations") == strict {
+		if got := text.String(); strings.Count(got, "\npossible deviation: bill ") != len(names) || strings.Contains(got, "without --fail-on-unchecked: 3 possible deviations") == strict {
 			t.Errorf("strict %t:\n%s", strict, got)
 		}
 	}

@@ -72,8 +72,9 @@ func compareBlindSpots(a, b *spexv1.BlindSpot) int {
 // blindSpotNotes returns the lines below the row of a blind spot. Some may be empty.
 func blindSpotNotes(b *spexv1.BlindSpot, style ListStyle) []string {
 	decision := ShowTriage(triage.AsDeviation(b))
-	if b.GetState() == triage.Known || b.GetState() == triage.Fixed {
-		return []string{cmp.Or(decision, b.GetAdvice())}
+	isSettled := b.GetState() == triage.Known || b.GetState() == triage.Fixed
+	if isSettled && decision != "" {
+		return []string{decision}
 	}
 	var details string
 	hasNoPage := style.Final || b.GetId() == "" // the oldest servers give a blind spot no id

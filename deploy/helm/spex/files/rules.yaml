@@ -242,14 +242,14 @@ groups:
           runbook_url: https://github.com/spexio/spex/blob/main/docs/deviations.md#triage
           command: "spex deviations --namespace {{ or $labels.exported_namespace $labels.namespace }} --unreviewed"
       - alert: SpexNotChecked
-        # The lines under NOT CHECKED, but for those under "wait", which a busy cluster always has.
+        # The entries under NOT CHECKED, but for the four kinds that a busy cluster always has.
         expr: max by (cluster, job, namespace, exported_namespace, specification, kind) (max_over_time(spex_blind_spots{kind!~"held|pending|due|unsettled"}[2m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Spex: not everything{{ with $labels.specification }} of {{ . }}{{ end }} was checked: {{ $labels.kind }}"
           description: >-
-            Follow the advice under NOT CHECKED in 'spex deviations', or mark the line. A deviation can hide in what was not checked.
+            Follow the advice under NOT CHECKED in 'spex deviations', or mark the entry. A deviation can hide in what was not checked.
           runbook_url: https://github.com/spexio/spex/blob/main/docs/verdicts.md#not-checked
           command: "spex deviations --namespace {{ or $labels.exported_namespace $labels.namespace }}"
       - alert: SpexDeviationBack
