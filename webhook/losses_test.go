@@ -43,9 +43,11 @@ func (d *dropping) ListDeviations(_ context.Context, req *spexv1.ListDeviationsR
 		return nil, errors.New("this list would lack the possible deviations of deleted instances")
 	}
 	n := d.dropped.Add(1)
-	return &spexv1.ListDeviationsResponse{BlindSpots: []*spexv1.BlindSpot{
+	spots := []*spexv1.BlindSpot{
 		{Id: "abc", Kind: triage.Dropped, Count: n, Text: "Clients have dropped steps."}, {Id: "def", Kind: triage.Pending, Count: n},
-	}}, nil
+	}
+	triage.CompleteRows(spots)
+	return &spexv1.ListDeviationsResponse{BlindSpots: spots}, nil
 }
 
 // digestOfAMinute returns a digest with the losses of the first minute.
@@ -78,7 +80,9 @@ func TestDroppedStepsInEveryFormat(t *testing.T) {
 		} {
 			var f format.Sender
 			body, err := f.Encode(name, f.About(topics[0]), time.Now())
-			for _, want := range []string{want, "Clients have dropped steps. New: 3.", "spex deviations abc --namespace shop"} {
+			const text = "Clients have dropped steps. Send the missing steps. " +
+				"Find the dropped steps in the logs of your services, and send them again. New: 3."
+			for _, want := range []string{want, text, "spex deviations abc --namespace shop"} {
 				if !strings.Contains(string(body.Data), want) {
 					t.Errorf("%s lacks %s: %v", body.Data, want, err)
 				}

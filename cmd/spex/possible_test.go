@@ -239,3 +239,36 @@ func TestTextsNameTheOneCauseOfAnUncheckedRule(t *testing.T) {
 	d.says("instance get a", 0, cure, "!mocked")
 	d.says("deviations", 0, "NOT CHECKED: Accept the unknown past, once", "instances were adopted", "!mocked")
 }
+
+func TestTheTextFiltersDoubtsAndLeavesOutWhatIsFixed(t *testing.T) {
+	d := newPlanDesk(t, "data: {month: number}\nrules: [{name: monthly, action: bill, require: data.month > 0}]")
+	d.says("instance init plan a", 0)
+	d.says("instance transition a bill", 0)
+	d.says("instance transition a bill --data month=0", 0)
+	d.says("instance transition nobody bill", 1)
+	list, err := d.c.FindDeviations(t.Context(), &spexv1.ListDeviationsRequest{OnlyList: true})
+	if err != nil || len(list.GetList()) != 1 || len(list.GetBlindSpots()) != 2 {
+		t.Fatal(list, err)
+	}
+	broken, refused, unchecked := list.List[0].Id, list.BlindSpots[0].Id, list.BlindSpots[1].Id
+
+	d.says("deviations", 0, broken, refused+" open 1 step", unchecked+" open 1 time", `has no "month"`, "!Not shown", "!evaluation")
+	d.says("deviations "+unchecked, 0, "Change what you report", "1 of 2 evaluations", "See rule_unchecked in", "1 time in plan since 20")
+	d.says("deviations --search refused", 0, refused, "!"+unchecked, "!"+broken, "!No deviation matches")
+	d.says("deviations --search nothing", 0, "!NOT CHECKED", "No deviation matches")
+	d.says("deviations --kind rule_broken", 0, broken, "!NOT CHECKED")
+	d.says("deviations --search refund --fail-on-unchecked", 1, "not everything was checked: 1 step refused; 1 rule not fully checked")
+	d.says("deviations assign desk "+refused, 0)
+	d.says("deviations --owner desk", 0, refused, "!"+unchecked)
+	d.says("deviations --unassigned", 0, unchecked, "!"+refused)
+
+	d.says("deviations mark fixed "+broken+" "+unchecked, 0, unchecked+` is fixed: rule "monthly" could not be checked`)
+	d.says("deviations", 0, refused, "!"+broken, "!"+unchecked, "Not shown: 2 fixed. To see what is fixed, add --state fixed.")
+	d.says("deviations --search refused", 0, "!Not shown")
+	d.says("deviations --state open", 0, refused, "!"+unchecked, "!Not shown")
+	d.says("deviations --state fixed", 0, broken+" fixed", unchecked+" fixed", "!"+refused, "!Not shown")
+	d.says("deviations "+unchecked, 0, unchecked+" fixed")
+	d.says("deviations "+broken, 0, broken+" fixed")
+	d.says("deviations --summary -o json", 0, broken, unchecked, `"task": "report"`, `"advice": "Send what`, `"first_time": "20`)
+	d.says("deviations --summary -o json --search nothing", 0, refused, unchecked)
+}

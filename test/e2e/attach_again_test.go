@@ -97,7 +97,7 @@ func TestASecondAttachReachesIngestWhileTheApplicationWorks(t *testing.T) {
 	c.awaitLine("is behind", false)
 	// The changes during the pause came before the sums of the existing refunds.
 	list := c.expectRun(0, "spex deviations --fail-on-deviation")
-	for _, line := range regexp.MustCompile(`(?m)^(\w+) +open +seat: Rule .* is unchecked.*\n.*its totals lack earlier steps`).FindAllStringSubmatch(list, -1) {
+	for _, line := range regexp.MustCompile(`(?:without their earlier steps|all steps of some instances)\s+(\w+) +open `).FindAllStringSubmatch(list, -1) {
 		c.expectRun(0, "spex deviations mark fixed "+line[1])
 	}
 	c.sql("insert into refunds (seat_id, amount) select id, 0 from seats where status = 'paid'")

@@ -26,7 +26,7 @@ func TestPostgresPurgeInTwoTransactions(t *testing.T) {
 	d.sql("delete from legs where trip_id < 60 and price = 3")
 	d.sql("delete from legs where trip_id < 60")
 	d.sql("delete from trips where id between 31 and 59")
-	d.expectList(" fixed 2 ")
+	d.expectList("Not shown: 1 fixed")
 
 	d.sql("delete from legs")
 	d.sql("delete from trips where id = 60")

@@ -455,7 +455,7 @@ func Evidence(b *spexv1.BlindSpot) string {
 	case RuleCannotFail, RivalColumn, Rollout, Suspended:
 		return b.GetText()
 	case SourceLost:
-		if slices.Contains([]string{"", RivalColumn, ledger.Edited.String()}, b.GetReason()) {
+		if b.GetReason() == RivalColumn || b.GetReason() == ledger.Edited.String() {
 			return b.GetText()
 		}
 	}

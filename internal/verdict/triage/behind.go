@@ -34,6 +34,7 @@ func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest
 		}
 		if w.WaitsFor != "" {
 			why += " It says: " + sentence(w.WaitsFor)
+			b.Advice = "The source says: " + sentence(w.WaitsFor)
 		}
 		if still || w.WaitsFor != "" || !w.CatchingUp {
 			b.Reason = notRead
@@ -87,7 +88,9 @@ const notRead = "not_read"
 func sourcesLeavingOut(marks []*statev1.Watermark) (list []*spexv1.BlindSpot) {
 	for _, w := range marks {
 		if w.Unread != "" {
-			list = append(list, &spexv1.BlindSpot{Kind: SourceLost, Spec: w.Spec, Source: w.Source, Text: fmt.Sprintf("The source %q says: %s", w.Source, sentence(w.Unread))})
+			b := &spexv1.BlindSpot{Kind: SourceLost, Spec: w.Spec, Source: w.Source, Advice: "The source says: " + sentence(w.Unread)}
+			b.Text = fmt.Sprintf("The source %q says: %s", w.Source, sentence(w.Unread))
+			list = append(list, b)
 		}
 	}
 	return list
