@@ -520,7 +520,7 @@ b,charge,2015-06-01T13:20:00Z,2015-06-01T12:10:00Z
 b,return,2015-06-01T13:30:00Z,2015-06-01T12:20:00Z
 `)
 	s.says(replay+" --fail-on-unchecked", 1, "1 instance not checked", "may give another result", "replay all exports")
-	s.says("deviations", 0, `was of "a"`)
+	s.says("deviations --summary -o json", 0, `was of \"a\"`)
 	s.says(replay+" --timestamp occurred --prefix part", 0)
 	s.says("deviations --fail-on-unchecked", 1, "guessed column")
 	s.says(replay+" --fail-on-unchecked --timestamp timestamp", 0)

@@ -244,8 +244,8 @@ func TestTheTextFiltersDoubtsAndLeavesOutWhatIsFixed(t *testing.T) {
 	d := newPlanDesk(t, "data: {month: number}\nrules: [{name: monthly, action: bill, require: data.month > 0}]")
 	d.says("instance init plan a", 0)
 	d.says("instance transition a bill", 0)
-	d.says("instance transition a bill --data month=0", 0)
-	d.says("instance transition nobody bill", 1)
+	d.says("instance transition a bill --data month=0", 1)
+	d.says("instance transition nobody bill", 3)
 	list, err := d.c.FindDeviations(t.Context(), &spexv1.ListDeviationsRequest{OnlyList: true})
 	if err != nil || len(list.GetList()) != 1 || len(list.GetBlindSpots()) != 2 {
 		t.Fatal(list, err)

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/text/wording"
-	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/settle"
@@ -175,7 +174,7 @@ var guides = map[string]guide{
 		more:   "What happened during a gap cannot be read again. The next gap is listed anew, whatever you mark now.",
 	},
 	SourceLost + " bad_record": {
-		marks: eventMarks, title: "source {source} skipped bad records", unit: "record",
+		marks: eventMarks, title: "source {source} skipped records", unit: "record",
 		advice: "Correct the mapping or the records, which the log of 'spex ingest' names.", more: readAgain,
 	},
 	SourceLost + " refused_record": {
@@ -455,8 +454,9 @@ func Evidence(b *spexv1.BlindSpot) string {
 	case RuleCannotFail, RivalColumn, Rollout, Suspended:
 		return b.GetText()
 	case SourceLost:
-		if b.GetReason() == RivalColumn || b.GetReason() == ledger.Edited.String() {
-			return b.GetText()
+		if b.GetReason() != "" { // describeOutcome has put them after the sentence with the count
+			_, ownWords, _ := strings.Cut(b.GetText(), ". ")
+			return ownWords
 		}
 	}
 	if b.GetPossible() != nil {

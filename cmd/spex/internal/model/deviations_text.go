@@ -70,14 +70,15 @@ func showCourse(course []int64, periods *spexv1.Periods) string {
 // that mark it.
 func drawBlindSpot(w io.Writer, p cli.Painter, b *spexv1.BlindSpot, resp *spexv1.ListDeviationsResponse) {
 	paragraph := func(texts ...string) {
-		for _, text := range slices.Compact(texts) {
+		for _, text := range texts {
 			if text != "" {
 				cli.Printf(w, "%s\n", cli.Painted(cli.Fold(text, "  ", "", p.Width)))
 			}
 		}
 	}
 	cli.Printf(w, "%s  %s  %s\n", b.GetId(), b.GetState(), b.GetTitle())
-	paragraph(triage.Evidence(b), cmp.Or(b.GetPossible().GetWhy(), b.GetText()), view.ShowTriage(triage.AsDeviation(b)))
+	paragraph(view.BlindSpotDetails(b)...)
+	paragraph(view.ShowTriage(triage.AsDeviation(b)))
 
 	extent := cmp.Or(triage.Amount(b), "Listed") + " in " + cmp.Or(b.GetSpec(), "the namespace")
 	if since := view.ShowSince(b); since != "" {

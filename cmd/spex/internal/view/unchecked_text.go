@@ -76,12 +76,19 @@ func blindSpotNotes(b *spexv1.BlindSpot, style ListStyle) []string {
 	if isSettled && decision != "" {
 		return []string{decision}
 	}
-	var details string
 	hasNoPage := style.Final || b.GetId() == "" // the oldest servers give a blind spot no id
-	if hasNoPage && b.GetText() != b.GetTitle() {
-		details = cmp.Or(b.GetPossible().GetWhy(), b.GetText())
+	if hasNoPage {
+		return append(BlindSpotDetails(b), b.GetAdvice(), decision)
 	}
-	return slices.Compact([]string{triage.Evidence(b), details, b.GetAdvice(), decision})
+	return []string{triage.Evidence(b), b.GetAdvice(), decision}
+}
+
+// BlindSpotDetails returns all that Spex can say about what was not checked, and about its newest case. Some notes may be empty.
+func BlindSpotDetails(b *spexv1.BlindSpot) []string {
+	if IsPossible(b) {
+		return []string{b.GetExample().GetExplanation(), b.GetPossible().GetWhy()}
+	}
+	return []string{b.GetText(), b.GetExample().GetExplanation()}
 }
 
 // ShowSince says since when a blind spot exists, or returns "". If the time of its first case is lost, it gives the oldest time that is
