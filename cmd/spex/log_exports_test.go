@@ -494,7 +494,7 @@ a,return,2015-06-02T00:00:01Z,2015-06-01T12:00:00Z
 	s.says(gate, 0)
 	for range 2 {
 		s.says(replay, 0)
-		s.says(gate, 1, "1 case with a guessed column", `--timestamp "occurred"`, "!lost records")
+		s.says(gate, 1, "was guessed", "open 1 case", `--timestamp "occurred"`, "!lost records")
 	}
 	s.says("deviations --fail-on-deviation", 0)
 	s.says(replay+" --timestamp timestamp --fail-on-unchecked", 0)
@@ -505,9 +505,9 @@ a,return,2015-06-02T00:00:01Z,2015-06-01T12:00:00Z
 	s.write("other", "case,action,timestamp\nb,charge,2015-06-02T00:00:00Z\n")
 	s.says("replay other --spec hire --timestamp timestamp", 0)
 	s.says(replay+" --prefix next --timestamp occurred --fail-on-unchecked", 1, "checked: instances kept the times", "1 instance kept the times")
-	s.says(gate, 1, "1 case with a guessed column")
+	s.says(gate, 1, "was guessed", "open 1 case")
 	s.says(replay+" --prefix right --timestamp occurred", 0)
-	s.says(gate, 0, `"in-time" is overdue`, "!guessed column")
+	s.says(gate, 0, `"in-time" is overdue`, "!was guessed")
 }
 
 func TestARivalAcrossTwoExports(t *testing.T) {
@@ -522,7 +522,7 @@ b,return,2015-06-01T13:30:00Z,2015-06-01T12:20:00Z
 	s.says(replay+" --fail-on-unchecked", 1, "1 instance not checked", "may give another result", "replay all exports")
 	s.says("deviations --summary -o json", 0, `was of \"a\"`)
 	s.says(replay+" --timestamp occurred --prefix part", 0)
-	s.says("deviations --fail-on-unchecked", 1, "guessed column")
+	s.says("deviations --fail-on-unchecked", 1, "was guessed")
 	s.says(replay+" --fail-on-unchecked --timestamp timestamp", 0)
 }
 
