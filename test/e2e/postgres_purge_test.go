@@ -5,6 +5,7 @@ package e2e
 import (
 	"regexp"
 	"syscall"
+	"strings"
 	"testing"
 )
 
@@ -27,6 +28,7 @@ func TestPostgresPurgeInTwoTransactions(t *testing.T) {
 	d.sql("delete from legs where trip_id < 60")
 	d.sql("delete from trips where id between 31 and 59")
 	d.expectList("Not shown: 1 fixed")
+	expectParts(t, strings.Join(strings.Fields(d.outputOf("spex deviations --state fixed")), " "), " fixed 2 ")
 
 	d.sql("delete from legs")
 	d.sql("delete from trips where id = 60")
