@@ -36,7 +36,8 @@ func TestAPossibleDeviationIsPrintedAlsoIfItFailsNothing(t *testing.T) {
 	for want, options := range [][]Option{nil, {FailOnUnchecked()}} {
 		var out bytes.Buffer
 		code := Run(closeSteps{t}, append(options, Specs(file), Dir(t.TempDir()), Output(&out))...)
-		printed := strings.Contains(out.String(), "plan: POSSIBLE DEVIATION: closed --[bill]-> closed (1 instance") && strings.Contains(out.String(), "Synchronise the clocks")
+		printed := strings.Contains(out.String(), "plan: POSSIBLE DEVIATION: closed --[bill]-> closed (1 instance") &&
+			strings.Contains(out.String(), "Synchronise the clocks")
 		if code != want || !printed || strings.Contains(out.String(), "only with the option") != (want == 0) {
 			t.Errorf("status %d, want %d:\n%s", code, want, &out)
 		}

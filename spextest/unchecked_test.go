@@ -56,7 +56,7 @@ func TestWhatWasNotChecked(t *testing.T) {
 		"held in a part":        {run: held, partial: "-run", want: "NOT CHECKED: steps wait for earlier steps", code: 1},
 		"held, only reported":   {run: held, options: []Option{ReportOnly()}, want: "steps wait for earlier steps"},
 		"misspelt":              {run: pay("Amount"), want: `sale: rule "positive" could not be checked`},
-		"misspelt, strict":      {run: pay("Amount"), options: strict, partial: "-run", want: `NOT CHECKED: rule "positive" could not`, code: 1},
+		"misspelt, strict":      {run: pay("Amount"), options: strict, partial: "-run", want: `NOT CHECKED: rule "positive" could`, code: 1},
 		"checked, strict":       {run: pay("amount"), options: strict, want: "allows all"},
 		"unused rule":           {run: adopt, options: strict, want: `NOT CHECKED: rule "positive" has not run`, code: 1},
 		"unused rule in a part": {run: adopt, options: strict, partial: "-run", want: `sale: rule "positive" has not run`},

@@ -76,7 +76,8 @@ func TestDroppedStepsInEveryFormat(t *testing.T) {
 			t.Fatalf("the topics are %v", topics)
 		}
 		for name, want := range map[string]string{
-			format.CloudEvents: "spex.not_checked", format.Slack: "*Not everything was checked in the namespace shop*", format.Alertmanager: `"SpexStepsNotChecked","cluster":"","line":"abc"`,
+			format.CloudEvents: "spex.not_checked", format.Slack: "*Not everything was checked in the namespace shop*",
+			format.Alertmanager: `"SpexStepsNotChecked","cluster":"","line":"abc"`,
 		} {
 			var f format.Sender
 			body, err := f.Encode(name, f.About(topics[0]), time.Now())

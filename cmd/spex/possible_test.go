@@ -107,7 +107,8 @@ func TestCommandsShowPossibleDeviations(t *testing.T) {
 
 	d.says("deviations mark known "+id+" --owner desk --note handover", 0, id+" is known")
 	d.says("deviations --spec plan", 0, "WHAT ID STATE HOW MANY SINCE possible deviation: "+renew)
-	d.says("deviations --fail-on-unchecked", 1, renew, "open 1 instance plan", id+" known 2 instances plan", "for desk: handover", "checked: 1 possible deviation")
+	d.says("deviations --fail-on-unchecked", 1, renew, "open 1 instance plan", id+" known 2 instances plan", "for desk: handover",
+		"checked: 1 possible deviation")
 }
 
 // The command, the web UI and both clients are tested with this table.

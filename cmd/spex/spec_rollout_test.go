@@ -94,7 +94,8 @@ func TestRollout(t *testing.T) {
 	}
 	run("both ways until the finish", func(s rollingShop) {
 		s.with(salePacks+"rules: [{name: once, action: pack, require: count.pack == 0}]").says(cli.ExitOK, beginSale, "moved 1 instance")
-		s.says(cli.ExitOK, "deviations --fail-on-deviation --fail-on-unchecked", "A rollout is open since", "spex spec rollout finish", "1 rollout open")
+		s.says(cli.ExitOK, "deviations --fail-on-deviation --fail-on-unchecked", "A rollout is open since", "spex spec rollout finish",
+			"1 rollout open")
 		s.takes("old", "pack", "ship")
 		s.takes("young", "init", "pay", "ship")
 		s.takes("unpaid", "init", "!ship")

@@ -175,7 +175,8 @@ func (w *week) loseTheCluster() {
 
 // accused returns the instances of the deviations that fail the gate.
 func (w *week) accused() map[string]bool {
-	w.says("deviations --fail-on-deviation", cli.ExitNo, "under way at a restore", "without a beginning", "Send the missing step", "Change what you report")
+	w.says("deviations --fail-on-deviation", cli.ExitNo, "under way at a restore", "without a beginning", "Send the missing step",
+		"Change what you report")
 	accused := map[string]bool{}
 	var deviations []struct{ ID, Kind string }
 	w.read(&deviations, "deviations")

@@ -4,8 +4,8 @@ package e2e
 
 import (
 	"regexp"
-	"syscall"
 	"strings"
+	"syscall"
 	"testing"
 )
 

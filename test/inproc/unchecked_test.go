@@ -130,7 +130,8 @@ func TestAnUncheckedRuleEndsWithItsInstances(t *testing.T) {
 			}
 			end(d)
 			d.lists("rule_unchecked fixed")
-			if headline := d.list(&spexv1.ListDeviationsRequest{}).Summary.Headline; !strings.Contains(headline, "earlier: 1 rule not fully checked") {
+			headline := d.list(&spexv1.ListDeviationsRequest{}).Summary.Headline
+			if !strings.Contains(headline, "earlier: 1 rule not fully checked") {
 				d.t.Errorf("the headline hides it: %s", headline)
 			}
 			if d.list(&spexv1.ListDeviationsRequest{WithEnded: true}).Summary.UncheckedGate == "" {

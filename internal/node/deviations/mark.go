@@ -22,13 +22,15 @@ func markable(ctx context.Context, req *spexv1.MarkDeviationsRequest, list *spex
 	all := slices.Clone(list.GetDeviations())
 	for _, b := range list.GetBlindSpots() {
 		if req.GetRelease() != "" {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "nothing is marked, because only a deviation can be fixed in a release, and %s is not one: leave out the release", b.GetId())
+			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
+				"nothing is marked, because only a deviation can be fixed in a release, and %s is not one: leave out the release", b.GetId())
 		}
 		if req.GetAssign() && len(b.GetMarks()) == 0 {
 			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s cannot have an owner, so nothing is assigned. %s", b.GetId(), b.GetRemedy())
 		}
 		if !req.GetAssign() && req.GetState() != triage.Open && !slices.Contains(b.GetMarks(), req.GetState()) {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s cannot be marked %s, so nothing is marked. %s", b.GetId(), req.GetState(), whatElse(b))
+			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s cannot be marked %s, so nothing is marked. %s", b.GetId(),
+				req.GetState(), whatElse(b))
 		}
 		if !callctx.LimitsFrom(ctx).Allow(req.GetNamespace(), b.GetSpec()) {
 			return nil, fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "%s may concern any specification, so nothing is marked: that needs the role owner for the whole namespace", b.GetId())

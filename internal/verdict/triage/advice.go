@@ -191,7 +191,8 @@ var guides = map[string]guide{
 	},
 	SourceLost + " unknown_value": {
 		marks: eventMarks, title: "source {source} has unknown values", unit: "record",
-		advice: "Add the new values to the mapping, and restart 'spex ingest'.", more: "For a file or a topic, restart it with --read-again.",
+		advice: "Add the new values to the mapping, and restart 'spex ingest'.",
+		more:   "For a file or a topic, restart it with --read-again.",
 	},
 	SourceLost + " rival_column": {
 		marks: eventMarks, title: "a column of source {source} was guessed", unit: "case",
@@ -396,7 +397,8 @@ func guideOf(b *spexv1.BlindSpot) guide {
 	switch p := b.GetPossible(); {
 	case p != nil:
 		return guide{
-			task: cmp.Or(TaskOf(p.GetReason()), TaskOf(b.Kind)), group: groupPossible, marks: eventMarks, unit: "instance", advice: p.GetRemedy(),
+			task: cmp.Or(TaskOf(p.GetReason()), TaskOf(b.Kind)), group: groupPossible, marks: eventMarks, unit: "instance",
+			advice: p.GetRemedy(),
 			more: "Your own records may show whether these instances are correct. Mark this fixed if it should not happen again, " +
 				"or known if it is harmless.",
 		}

@@ -44,8 +44,9 @@ func TestEveryNameHasARowWithOneSentenceOfAdvice(t *testing.T) {
 func TestSinceWhenStepsAreRefused(t *testing.T) {
 	key := ledger.OutcomeKey("shop", "order", "services", ledger.Refused(typesv1.Reason_REASON_LIMIT_EXCEEDED))
 	one := &ledger.Entry{Key: key, Count: 1, Last: nanos(at(7))}
-	two := &ledger.Entry{Key: key, Count: 2, Last: nanos(at(9)), Recent: []*statev1.ReportRecord{{Time: nanos(at(9))}, {Time: nanos(at(5))}}}
-	many := &ledger.Entry{Key: key, Count: 50, Last: nanos(at(9)), Recent: two.Recent}
+	recent := []*statev1.ReportRecord{{Time: nanos(at(9))}, {Time: nanos(at(5))}}
+	two := &ledger.Entry{Key: key, Count: 2, Last: nanos(at(9)), Recent: recent}
+	many := &ledger.Entry{Key: key, Count: 50, Last: nanos(at(9)), Recent: recent}
 	for name, c := range map[string]struct {
 		shards []*ledger.Entry
 		want   int64

@@ -90,7 +90,8 @@ func hasWords(id string, texts, words []string) bool {
 }
 
 // MatchesFilters reports whether a blind spot matches the kinds, the owner, the search words and the states in req. A response has all
-// blind spots, since the gates depend on them, so whoever shows it applies these filters. Only a possible deviation has a kind of deviation.
+// blind spots, since the gates depend on them, so whoever shows it applies these filters. Only a possible deviation has a kind of
+// deviation.
 func MatchesFilters(req *spexv1.ListDeviationsRequest, b *spexv1.BlindSpot) bool {
 	if len(req.GetKinds()) > 0 && !slices.Contains(req.GetKinds(), faultKindOf(b)) {
 		return false

@@ -40,7 +40,9 @@ func TestEachPossibleDeviationIsAFindingWithItsOwnName(t *testing.T) {
 		}
 		var text strings.Builder
 		o.drawing(all)(&text, cli.Painter{})
-		if got := text.String(); strings.Count(got, "\npossible deviation: bill ") != len(names) || strings.Contains(got, "without --fail-on-unchecked: 3 possible deviations") == strict {
+		got := text.String()
+		rows := strings.Count(got, "\npossible deviation: bill ")
+		if rows != len(names) || strings.Contains(got, "without --fail-on-unchecked: 3 possible deviations") == strict {
 			t.Errorf("strict %t:\n%s", strict, got)
 		}
 	}

@@ -54,7 +54,8 @@ func TestDeviationsShowTheJointJudgement(t *testing.T) {
 	d := &spexv1.DeviationInfo{Joint: joint, State: "open"}
 	protocol.FillConformance(d)
 	var b strings.Builder
-	if DrawDeviations(&b, cli.Painter{}, &spexv1.ListDeviationsResponse{List: []*spexv1.DeviationInfo{d}}, ListStyle{ShowSpec: true}); !strings.Contains(b.String(), "not with a, b.") {
+	DrawDeviations(&b, cli.Painter{}, &spexv1.ListDeviationsResponse{List: []*spexv1.DeviationInfo{d}}, ListStyle{ShowSpec: true})
+	if !strings.Contains(b.String(), "not with a, b.") {
 		t.Error(b.String())
 	}
 	if j := JointToJSON(joint); len(j.With) != 1 || j.Verdict != "deviation_not_equivalent" {

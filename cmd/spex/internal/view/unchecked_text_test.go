@@ -16,19 +16,20 @@ import (
 // drawDoubts draws a list whose blind spots lack their titles, as those of an earlier release do. One is of a later release.
 func drawDoubts(width int, style ListStyle) string {
 	at := timestamppb.New(time.Date(2026, 3, 2, 9, 30, 15, 0, time.UTC))
-	refund := &client.PossibleDeviation{Title: `rule "covered" is broken`, Reason: "refused", Why: "A step was refused.", Remedy: "Send it."}
+	refund := &client.PossibleDeviation{Title: `rule "covered" is broken`, Reason: "refused", Why: "It is lost.", Remedy: "Send it."}
 	resp := &spexv1.ListDeviationsResponse{
 		Summary: &spexv1.DeviationSummary{Headline: "The headline"},
 		BlindSpots: []*spexv1.BlindSpot{
 			{Id: "00000000a1", State: triage.Open, Kind: "later", Title: "something new", Task: "later", Advice: "Do this."},
-			{Id: "00000000a2", State: triage.Open, Kind: triage.Dropped, Spec: "order", Count: 1204, LastTime: at, Text: "A queue was full."},
+			{Id: "00000000a2", State: triage.Open, Kind: triage.Dropped, Spec: "order", Count: 1204, LastTime: at, Text: "Queue full."},
 			{
 				Id: "00000000a3", State: triage.Open, Kind: triage.LacksStep, Spec: "order", Count: 2, FirstTime: at, Possible: refund,
 				Example: &spexv1.Occurrence{Explanation: "5023 <= 4017 is false."},
 			},
 		},
 		MarkedBlindSpots: []*spexv1.BlindSpot{{
-			Id: "00000000a4", State: triage.Known, Kind: triage.NoSteps, Spec: "order", Triage: &spexv1.Triage{State: triage.Known, Time: at},
+			Id: "00000000a4", State: triage.Known, Kind: triage.NoSteps, Spec: "order",
+			Triage: &spexv1.Triage{State: triage.Known, Time: at},
 		}},
 	}
 	triage.CompleteRows(triage.AllBlindSpots(resp))
@@ -72,7 +73,7 @@ The headline.
 
 func TestAFinalListHasTheDetails(t *testing.T) {
 	got := drawDoubts(120, ListStyle{Final: true})
-	if !strings.Contains(got, "A queue was full.") || !strings.Contains(got, "A step was refused.") || strings.Contains(got, "spex deviations") {
+	if !strings.Contains(got, "Queue full.") || !strings.Contains(got, "It is lost.") || strings.Contains(got, "spex deviations") {
 		t.Error(got)
 	}
 }
