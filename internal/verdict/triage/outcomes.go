@@ -176,12 +176,13 @@ func (f ListInput) outcomeSums() []*spexv1.BlindSpot {
 			continue
 		}
 		sum := sumOf(part)
-		if part.Total > 0 {
+		if part.Possible != nil {
+			addTimeline(sum, part)
+		} else if part.Total > 0 {
 			addFirstTime(sum, part, sum.Total == 0)
 		}
 		sum.Total, sum.Count, sum.Instances = sum.Total+part.Total, sum.Count+part.Count, sum.Instances+part.Instances
 		sum.Occurrences = newestCases(sum.Occurrences, part.Occurrences)
-		addTimeline(sum, part)
 		sum.UnmarkedCourse = ledger.CourseOf(sum.UnmarkedCourse).Plus(ledger.CourseOf(part.UnmarkedCourse)).Flat()
 		if nanos(part.Example.GetTime()) > nanos(sum.Example.GetTime()) {
 			sum.Example, sum.Text = part.Example, part.Text

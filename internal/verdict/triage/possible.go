@@ -59,7 +59,6 @@ func possiblePart(e *ledger.Entry, explain func(*statev1.ReportRecord) string) *
 	name := possible.OfKey(e.Key, cmp.Or(newest.GetPossible().GetReason(), missingstep.Lost)) // after a split, another shard may have all examples
 	b := &spexv1.BlindSpot{Kind: doubt.String(), Spec: e.Spec, Total: e.Count, Count: e.Withdrawn, Possible: possible.InWords(e.Spec, name)}
 	b.SpecVersion, b.Possible.Explanation = newest.GetSpec().GetVersion(), explain(newest)
-	b.FirstTime = Timestamp(e.First.GetTime())
 	b.Id, b.Example = b.Possible.Id, &spexv1.Occurrence{Time: Timestamp(newest.GetTime())}
 	for _, r := range e.Recent {
 		o := &spexv1.Occurrence{Instance: r.GetStep().GetKey().GetId(), Seq: r.GetStep().GetSeq(), Time: Timestamp(r.GetTime()), EventTime: Timestamp(r.GetEventTime())}
