@@ -5,8 +5,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/verdict/triage"
 )
 
 func serve(method, path, body string) *httptest.ResponseRecorder {
@@ -77,6 +80,22 @@ func TestPagesAreWhole(t *testing.T) {
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestHeadingsAreThoseOfTheCommand(t *testing.T) {
+	script, err := assets.ReadFile("assets/unchecked.js")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, _ := strings.Cut(string(script), "export const tasks = ")
+	table, _, _ = strings.Cut(table, ";\n")
+	var tasks []triage.Task
+	for _, m := range regexp.MustCompile(`\['(.*)', '(.*)'\]`).FindAllStringSubmatch(table, -1) {
+		tasks = append(tasks, triage.Task{Name: m[1], Heading: m[2]})
+	}
+	if !slices.Equal(tasks, triage.Tasks()) {
+		t.Errorf("the page has %q, want %q", tasks, triage.Tasks())
 	}
 }
 

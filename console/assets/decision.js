@@ -2,9 +2,9 @@
 
 import { h, name } from './dom.js';
 import { api } from './api.js';
-import { allBlindSpots } from './deviations.js';
 import { count } from './format.js';
 import { sentence } from './parts.js';
+import { allDoubts } from './unchecked.js';
 
 const field = (label, control) => h('label', null, h('span', null, label), control);
 const button = (text, onclick, look = '') => h(`button${look}`, { type: 'button', onclick }, text);
@@ -13,10 +13,10 @@ const reload = () => dispatchEvent(new Event('spex:again'));
 /** The local day of a time, as a field for dates takes it. @type {(time: string) => string} */
 const dayOf = time => new Date(Date.parse(time) - new Date(time).getTimezoneOffset() * 60e3).toISOString().slice(0, 10);
 
-/** Returns a deviation or a line of what was not checked, or nothing if it is not listed. @type {(id: string) => Promise<object | undefined>} */
+/** Returns a deviation or a doubt, or nothing if it is not listed. @type {(id: string) => Promise<object | undefined>} */
 async function current(id) {
   const found = await api.deviations({ only_list: true, ids: id });
-  return [...found.list ?? [], ...allBlindSpots(found)].find(one => one.id === id);
+  return [...found.list ?? [], ...allDoubts(found)].find(one => one.id === id);
 }
 
 const effects = { fixed: 'If it happens again, it is back.', known: 'It is still counted, and fails no gate.', open: '' };
@@ -53,7 +53,8 @@ function accepting(d, version, filled, say) {
 
 /**
  * Returns the form. Either d is its one deviation, or selected returns the ids of several, and done gets what has happened to how many.
- * acceptInto is the version whose learned model may take the step of d.
+ * acceptInto is the version whose learned model may take the step of d. The form's method offer takes the marks of each chosen doubt,
+ * and hides what one of them does not allow.
  * @param {{heading: Node, d?: {id: string}, acceptInto?: string, selected?: () => string[], done?: (text: Node, n: number) => void}} options
  * @returns {HTMLFormElement}
  */
@@ -114,7 +115,7 @@ export function triageForm({ heading, d, acceptInto, selected = () => [d.id], do
     const ids = selected();
     // A note that nobody has typed says why the deviation was known.
     const typed = { owner: given.owner, note: edited(note) ? given.note : '', keep_owners: d ? undefined : true };
-    const fixedIn = state === 'fixed' && release.value.trim() || undefined;
+    const fixedIn = state === 'fixed' && !releaseField.hidden && release.value.trim() || undefined;
     const result = await send({ ...(state === 'known' ? given : typed), ids, state, release: fixedIn }, 'Not marked. ');
     if (!result) return;
     form.reset();
@@ -140,14 +141,23 @@ export function triageForm({ heading, d, acceptInto, selected = () => [d.id], do
   owner.onkeydown = e => {
     if (e.key === 'Enter' && !e.isComposing) assign();
   };
+  const releaseField = field('Fixed in release', release);
+  const untilField = field(acceptInto ? 'Known or accepted until' : 'Known until', until);
+  const markButtons = ['fixed', 'known'].map(state => [state, button(`Mark as ${state}`, () => mark(state))]);
   const form = h('form.decision', { 'data-key': 'decision', 'data-own': `${d?.id} ${acceptInto}`, onsubmit: e => e.preventDefault() }, heading,
     h('div.with-button', null, field('Owner', owner), button('Assign', assign)), field('Note', note),
-    h('div.pair', null, d?.marks ? null : field('Fixed in release', release), field(acceptInto ? 'Known or accepted until' : 'Known until', until)),
-    h('div.buttons', null, !d?.marks || d.marks.includes('fixed') ? button('Mark as fixed', () => mark('fixed')) : null,
-      !d?.marks || d.marks.includes('known') ? button('Mark as known', () => mark('known')) : null, button('Mark as open', () => mark('open')),
-      unassign),
+    h('div.pair', null, releaseField, untilField),
+    h('div.buttons', null, markButtons.map(([, control]) => control), button('Mark as open', () => mark('open')), unassign),
     acceptInto ? accepting(d, acceptInto, filled, say) : null, answer);
   form.onreset = () => answer.replaceChildren();
+  /** @type {(marksOfDoubts: string[][]) => void} */
+  form.offer = marksOfDoubts => {
+    const allowed = state => marksOfDoubts.every(marks => marks.includes(state));
+    for (const [state, control] of markButtons) control.hidden = !allowed(state);
+    untilField.hidden = !allowed('known');
+    releaseField.hidden = marksOfDoubts.length > 0;
+  };
+  form.offer(d?.marks ? [d.marks] : []);
   form.deviation = d;
   if (d) follow(d);
   form.adopt = ({ deviation: now }) => {

@@ -1,9 +1,9 @@
 // What several pages show of the list of deviations. States, order and headline are those of the server.
 
 import { h, svg, name } from './dom.js';
-import { possibleMark, possibleTitle } from './doubts.js';
 import { ago, count, moment } from './format.js';
-import { author, instanceLink, link, specLink, step } from './parts.js';
+import { author, link, step } from './parts.js';
+import { isDoubt } from './unchecked.js';
 
 export const kinds = { step: 'Step', rule_broken: 'Broken rule', rule_overdue: 'Missed deadline', timeout: 'Timeout', lost: 'Lost step', unlisted: 'Further steps' };
 export const unsettled = ['back', 'open'];
@@ -34,7 +34,7 @@ export const lookOf = d => d.fails ? 'violates' : unsettled.includes(d.state) ? 
 export const lookOfAll = ({ summary: s, failures }) => failures.length || s?.failing ? 'violates' : !s || s.gate || s.unchecked_gate || s.open || s.back ? 'unknown' : '';
 
 const meanings = { back: 'It was fixed, and has happened again', open: 'Nobody has fixed it or answers for it', known: 'Somebody answers for it', fixed: 'It has not happened since it was fixed' };
-export const stateOf = d => h(`span.state.${lookOf(d)}`, { 'data-state': d.state, title: meanings[d.state] }, d.state);
+export const stateOf = d => h(`span.state.${lookOf(d)}${isDoubt(d) ? '.doubt' : ''}`, { 'data-state': d.state, title: meanings[d.state] }, d.state);
 
 export const headlineOf = found => found.summary ? name(found.summary.headline) : 'The list of deviations needs the upgrade';
 export const upgrade = () => h('p.why.unknown', null, 'A server of an earlier release has answered, and it does not have this list. Upgrade all servers. Until then, ',
@@ -52,13 +52,14 @@ export function span({ start, length, count: n }) {
 // course draws how often a deviation happened in each period.
 export function course(d, periods, { width = 96, height = 24 } = {}) {
   const sums = d.course.map(Number), most = Math.max(1, ...sums), w = width / periods.count, [from, to] = span(periods);
-  const said = `${count(sums.reduce((a, b) => a + b, 0), 'time')} between ${moment(from)} and ${moment(Math.min(to, Date.now()))}`;
+  const unit = isDoubt(d) ? 'instance' : 'time';
+  const said = `${count(sums.reduce((a, b) => a + b, 0), unit)} between ${moment(from)} and ${moment(Math.min(to, Date.now()))}`;
   return svg(`svg.bars.${lookOf(d)}`, { viewBox: `0 0 ${width} ${height}`, width, height, role: 'img', preserveAspectRatio: 'none', 'aria-label': said },
     svg('path', { d: `M0 ${height - 0.5}H${width}` }),
     sums.map((n, i) => {
       const high = Math.max(2, n / most * (height - 3));
       return n > 0 ? svg('rect', { x: (i * w + 0.5).toFixed(1), width: Math.max(1, w - 1).toFixed(1), y: (height - 1 - high).toFixed(1), height: high.toFixed(1) },
-        svg('title', null, `${count(n, 'time')} from ${moment(from + i * (to - from) / periods.count)} on`)) : null;
+        svg('title', null, `${count(n, unit)} from ${moment(from + i * (to - from) / periods.count)} on`)) : null;
     }));
 }
 
@@ -77,42 +78,3 @@ function ownership(t) {
 
 // decided says who last decided what about a deviation, and who owns it.
 export const decided = ({ triage: t, state }) => t ? [t.state ? lastDecision(t, state) : null, t.owner ? [' ', ownership(t)] : null] : null;
-
-const groups = { cluster: 'Look at the cluster', source: 'Look at a source', reporter: 'Mend what is reported', specification: 'Look at a specification', wait: 'Wait' };
-
-// allBlindSpots returns what a response has not checked, in all states.
-export const allBlindSpots = found => [...found.blind_spots || [], ...found.marked_blind_spots || []];
-
-/** Reports whether a line of what was not checked is a possible deviation. @type {(b: {possible?: object}) => boolean} */
-export const isPossible = b => Boolean(b.possible);
-
-const possibleLine = (b, withSpec) => h(`li.${unsettled.includes(b.state) ? 'possible' : 'calm'}`, { 'data-key': b.id },
-  stateOf(b), ' ', possibleMark(), ': ', h('a.main', { href: linkTo(b) }, possibleTitle(b.possible)),
-  h('small', null, withSpec ? [h('a', { href: specLink(b.spec) }, name(b.spec)), ' · '] : null,
-    h('a', { href: link(['instances'], { spec: b.spec, where: b.where }) }, count(b.count, 'instance')), ' · ', b.id),
-  h('small', null, unsettled.includes(b.state) ? [name(b.possible.why), ' ', name(b.possible.remedy)] : decided(b) ?? name(b.remedy)));
-
-/** Lists possible deviations. @type {(spots: object[], withSpec?: boolean) => HTMLElement} */
-export const possibleList = (spots, withSpec = true) => h('ul.notes.possibles', null, spots.map(b => possibleLine(b, withSpec)));
-
-// headingOf says what there is to do about something that was not checked. A server of an earlier release gives no group.
-export function headingOf(b) {
-  if (b.kind === 'rollout') return 'Open rollouts';
-  return b.state === 'known' || b.state === 'fixed' ? 'Nothing to do' : groups[b.group] || '';
-}
-const headings = [...Object.values(groups), '', 'Open rollouts', 'Nothing to do'];
-
-const blindSpot = (b, withSpec) => h('li', null,
-  b.id ? [stateOf(b), ' '] : null, withSpec && b.spec ? [h('a', { href: specLink(b.spec) }, name(b.spec)), ': '] : null, name(b.text),
-  b.where ? [' ', h('a', { href: link(['instances'], { spec: b.spec, where: b.where }) }, 'Instances')] : null,
-  b.example?.instance ? h('small', null, h('a', { href: instanceLink(b.example.instance, b.example.seq) }, name(b.example.instance)), ': ', name(b.example.explanation)) : null,
-  b.id ? h('small', null, b.triage && !unsettled.includes(b.state) ? decided(b) : name(b.remedy), ' ', h('a', { href: linkTo(b) }, b.id)) : null);
-
-// blindSpots lists what was not checked, grouped by what there is to do.
-export function blindSpots(spots, withSpec = true) {
-  const grouped = Map.groupBy(spots, headingOf);
-  return headings.filter(heading => grouped.has(heading)).map(heading => [
-    heading ? h('h3.todo', null, heading) : null,
-    h('ul.notes.blind', null, grouped.get(heading).map(b => blindSpot(b, withSpec))),
-  ]);
-}

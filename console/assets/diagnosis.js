@@ -5,6 +5,7 @@ import { api, settings } from './api.js';
 import { ago, count, number } from './format.js';
 import { dataOf, historyOf, linesOf, shownSteps } from './history.js';
 import { instanceLink, link, sentence } from './parts.js';
+import { faultKindOf } from './unchecked.js';
 
 const examplesAtOnce = 20, stepsAround = 6;
 
@@ -14,13 +15,14 @@ addEventListener('hashchange', () => {
   if (!location.hash.includes('example=')) examples = null;
 });
 
-async function loadExample(id, wanted, signal) {
+// loadExample returns the example at a place. nextPage returns further instances, in the form of ListAffected.
+async function loadExample(id, wanted, nextPage, signal) {
   const key = `${settings.namespace} ${id}`;
   if (examples?.key !== key || !examples.list.length) examples = { key, list: [], more: true };
   const known = examples;
   while (known.more && known.list.length < wanted) {
     const size = Math.min(1000, wanted - known.list.length + examplesAtOnce);
-    const page = await api.affected(id, { page_size: size, page_token: known.token }, signal);
+    const page = await nextPage({ page_size: size, page_token: known.token });
     known.list.push(...page.instances);
     known.token = page.next_page_token;
     known.more = Boolean(page.next_page_token);
@@ -35,12 +37,27 @@ async function loadExample(id, wanted, signal) {
   return { affected, history, place, total: known.total, older: known.more || place < known.list.length };
 }
 
+const failed = ({ message }) => ({ problem: message });
+const placeIn = query => Math.max(1, parseInt(query.example, 10) || 1);
+
 // loadDiagnosis does not fail, since the page is useful without it. A part that could not be read has a problem.
 export async function loadDiagnosis(id, query, signal) {
-  const failed = ({ message }) => ({ problem: message });
-  const place = Math.max(1, parseInt(query.example, 10) || 1);
-  const [diagnosis, example] = await Promise.all([api.diagnosis(id, signal).catch(failed), loadExample(id, place, signal).catch(failed)]);
+  const nextPage = fields => api.affected(id, fields, signal);
+  const [diagnosis, example] = await Promise.all([api.diagnosis(id, signal).catch(failed), loadExample(id, placeIn(query), nextPage, signal).catch(failed)]);
   return { diagnosis, example };
+}
+
+/**
+ * Returns an example of a possible deviation, from among its newest occurrences. It does not fail.
+ * @type {(b: {id: string, count: string, occurrences: {instance: string, seq: string, time: string}[]}, query: object, signal: AbortSignal) => Promise<object | null>}
+ */
+export async function loadPossibleExample(b, query, signal) {
+  const instances = b.occurrences.filter(o => o.instance !== '(erased)').map(o => ({ id: o.instance, seq: o.seq, time: o.event_time || o.time }));
+  const example = await loadExample(b.id, placeIn(query), () => ({ instances, affected: { instances: b.count } }), signal).catch(failed);
+  if (!example?.history) return example;
+  const { affected, history: { instance, steps } } = example;
+  const seqs = instance.possible_deviations.find(p => p.id === b.id)?.seqs ?? [];
+  return { ...example, affected: { ...affected, seqs, meta: instance.meta, step: steps.find(s => s.seq === affected.seq) } };
 }
 
 const bar = (label, share, look) => [h('small', null, label), h(`span.${look}`, null, h('i', { style: { width: `${(100 * share).toFixed(1)}%` } }))];
@@ -57,14 +74,18 @@ export function inCommon({ problem, lines, differences }) {
   }));
 }
 
-// exampleOf shows one instance of a deviation with the steps around the offending one, and leads to the others.
+// exampleOf shows one instance of a deviation, proved or possible, with the steps around the offending one, and leads to the others.
 export function exampleOf(d, example, diagnosis, { path, query }, rule) {
   if (!example) return null;
   const section = (...content) => h('section.example', { 'data-key': 'example' }, content);
   if (example.problem) return section(h('h2', null, 'Example'), h('p.quiet', null, 'It cannot be shown now. ', name(sentence(example.problem))));
   const { affected, history, place, total, older } = example;
   const folds = history.steps.some(s => s.fold);
-  const label = ['timeout', 'rule_overdue'].includes(d.kind) ? 'the time ran from here' : folds ? 'offending transaction' : 'offending step';
+  const isLate = ['timeout', 'rule_overdue'].includes(faultKindOf(d) || d.kind);
+  const culprit = folds ? 'transaction' : 'step';
+  const label = isLate ? 'the time ran from here' : d.possible ? `${culprit} in doubt` : `offending ${culprit}`;
+  const all = d.possible ? link(['instances'], { spec: d.spec, where: d.where }) : link(['deviations', d.id, 'instances']);
+  const told = d.possible ? { possible: d.id, rule } : rule ? { rule } : { explanation: d.explanation };
   const marked = new Map(affected.seqs.map(seq => [seq, label]));
   const race = diagnosis.races_are_common ? null : affected.race;
   if (race && !marked.has(race.seq)) marked.set(race.seq, 'likely race');
@@ -74,9 +95,9 @@ export function exampleOf(d, example, diagnosis, { path, query }, rule) {
   const turn = (text, to, possible) => possible ? h('a', { href: link(path, { ...query, example: to }) }, text) : h('span', null, text);
   return section(
     h('div.pager', null, h('h2', null, `Example ${place} of ${number(total)}`, h('small', null, 'the newest first')),
-      h('div.choice', null, turn('‹ Newer', place - 1, place > 1), turn('Older ›', place + 1, older), h('a', { href: link(['deviations', d.id, 'instances']) }, 'All'))),
+      h('div.choice', null, turn('‹ Newer', place - 1, place > 1), turn('Older ›', place + 1, older), h('a', { href: all }, 'All'))),
     h('p', null, h('a', { href: whole }, h('b', null, name(affected.id))), ', now in ', name(history.instance.state), ' · ', ago(affected.time), dataOf({ data: affected.meta })),
     race ? h('p.why.race', null, name(race.text)) : null,
-    historyOf(history.instance, shown, marked, rule ? { rule } : { explanation: d.explanation }),
+    historyOf(history.instance, shown, marked, told),
     shown.length < lines.length ? h('p', null, h('a', { href: whole }, `Show ${count(lines.length - shown.length, folds ? 'more transaction' : 'more step')}`)) : null);
 }

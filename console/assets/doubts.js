@@ -38,6 +38,6 @@ export const fully = doubt => h(`p.why.${lookOf(doubt)}`, null, name(doubt.text)
 /** @type {() => HTMLElement} */
 export const possibleMark = () => mark('possible', 'possible deviation', 'A missing step, or another order of the steps, could explain this. It is neither a pass nor proved');
 
-/** Shows a possible deviation at its step. @type {(p: {id: string, title: string, why: string, remedy: string}) => HTMLElement} */
+/** Shows a possible deviation at its step. @type {(p: {id: string, title: string, why: string, remedy: string, explanation?: string}) => HTMLElement} */
 export const possibleAtStep = p => h('div.why.possible', null,
-  possibleMark(), ': ', h('a', { href: link(['deviations', p.id]) }, possibleTitle(p)), '. ', name(p.why), ' ', name(p.remedy));
+  possibleMark(), ': ', h('a', { href: link(['deviations', p.id]) }, possibleTitle(p)), '. ', p.explanation ? [name(p.explanation), ' '] : null, name(p.why), ' ', name(p.remedy));

@@ -6,6 +6,7 @@ import { kinds, unsettled } from './deviations.js';
 import { h, name, visible } from './dom.js';
 import { moment, number } from './format.js';
 import { link, quoted } from './parts.js';
+import { allDoubts, doubtsIn } from './unchecked.js';
 
 /** @typedef {Record<string, string>} Query */
 /** @typedef {{states: Record<string, number>, owners: string[]}} Facets */
@@ -42,6 +43,20 @@ export const requestOf = query => ({
   since: timeOf(query.since),
   until: timeOf(query.until),
 });
+
+/**
+ * Returns the doubts of a view, from the response to its request, and the facets of deviations and doubts together.
+ * @type {(found: {facets: Facets} & import('./unchecked.js').Response, query: Query) => {doubts: object[], facets: Facets}}
+ */
+export function withDoubts(found, query) {
+  const inAllStates = doubtsIn(found, query, timeOf(query.until));
+  const states = { ...found.facets.states };
+  for (const { state } of inAllStates) states[state] = (states[state] ?? 0) + 1;
+  const owners = new Set([...found.facets.owners, ...allDoubts(found).map(b => b.triage?.owner ?? '')]);
+  const wanted = statesOf(query);
+  const doubts = inAllStates.filter(b => !wanted.length || wanted.includes(b.state));
+  return { doubts, facets: { states, owners: [...owners].filter(Boolean).sort() } };
+}
 
 /** Returns the command that lists the same. @type {(query: Query) => string} */
 export function commandOf(query) {
@@ -128,7 +143,7 @@ function searchField(text) {
   return form;
 }
 
-/** Counts the deviations that fit the other filters, and are in a state of the address. @type {(facets: Facets, state: string) => number} */
+/** Counts the entries that fit the other filters, and are in a state of the address. @type {(facets: Facets, state: string) => number} */
 export function countIn(facets, state) {
   const states = state === 'all' ? [...unsettled, 'known', 'fixed'] : statesOf({ state });
   return states.reduce((sum, each) => sum + (facets.states[each] ?? 0), 0);

@@ -1,7 +1,7 @@
 // The steps of a history, for the pages of an instance and of a deviation.
 
 import { h, name, visible } from './dom.js';
-import { possibleAtStep } from './doubts.js';
+import { possibleAtStep, possibleMark } from './doubts.js';
 import { clock, date, duration, moment } from './format.js';
 import { actionName, arrowOf } from './steptext.js';
 import { deviationLink, mark, step, styleOf } from './parts.js';
@@ -72,6 +72,9 @@ export function finding(spec, version, f, shownRule) {
 // violatedBy returns the rules that a step broke, or whose deadline it opened in vain.
 const violatedBy = s => s.findings.filter(f => ['broken', 'overdue'].includes(wordOf(f))).map(f => f.rule);
 
+/** Reports whether a step shows an unchecked finding as a possible deviation. @type {(s: object, f: {listed_as?: string, rule: string}) => boolean} */
+const isPossibleAt = (s, f) => f.listed_as === 'possible' && possibleOf(s).some(p => p.rule === f.rule);
+
 // reasons shows what is wrong with a step. With repeats, an earlier step of its line has told why it is a consequence.
 function reasons(spec, version, s, repeats, told) {
   const kind = styleOf(s), consequence = s.origin?.deviates;
@@ -82,13 +85,16 @@ function reasons(spec, version, s, repeats, told) {
   return [
     deviates && !said ? h(`div.why.${kind}`, null, mark(kind), why ? [': ', name(why)] : null,
       kind === 'pending' ? null : [' ', h('a', { href: deviationLink({ spec, spec_version: version, transition }) }, consequence ? `Review step ${s.origin.seq}` : 'Review')]) : null,
-    s.findings.map(f => finding(spec, version, f, told.rule)), why && !deviates ? h('p.quiet', null, name(why)) : null,
+    s.findings.filter(f => !isPossibleAt(s, f)).map(f => finding(spec, version, f, told.rule)), why && !deviates ? h('p.quiet', null, name(why)) : null,
   ];
 }
 
 const timeout = s => s.timed_out && !s.findings.some(f => !f.rule) ? h('div.why.timeout', null, h('b', null, 'Timed out'), ': the next step did not come in time.') : null;
 
 const possibleOf = s => s.possible_deviations ?? []; // a server before v0.7.0 sends none
+
+/** Shows a possible deviation that the page has explained already. Only a rule has values to add. @type {(p: {explanation?: string}, rule?: object) => HTMLElement | null} */
+const valuesOf = (p, rule) => rule && p.explanation ? h('div.why.possible', null, possibleMark(), ': ', name(particulars(p.explanation, rule))) : null;
 
 const lookOf = s => violatedBy(s).length || s.timed_out ? 'violates' : styleOf(s) || (possibleOf(s).length ? 'possible' : '');
 
@@ -105,7 +111,7 @@ function line({ spec, spec_version: version }, { steps, fold }, before, longest,
     h('span.when', { title: new Date(t).toString() }, clock(t), !before || date(t) !== date(timeOf(before)) ? h('small', null, date(t)) : null),
     h('span.wait', { title: 'Time since the step before' }, before ? `+${duration(Math.max(0, wait))}` : '', h('i', { style: { width: `${(100 * Math.max(0, wait) / longest).toFixed(1)}%` } })),
     h('div', null, what, provenanceOf(s),
-      steps.map((s, n) => [reasons(spec, version, s, steps.slice(0, n).some(styleOf), told), possibleOf(s).map(possibleAtStep), fold?.in_order ? null : revised(s), timeout(s)])));
+      steps.map((s, n) => [reasons(spec, version, s, steps.slice(0, n).some(styleOf), told), possibleOf(s).map(p => p.id === told.possible ? valuesOf(p, told.rule) : possibleAtStep(p)), fold?.in_order ? null : revised(s), timeout(s)])));
 }
 
 // withoutRows returns a step as it is without the findings about existing rows, which are only stored with it.
@@ -132,7 +138,7 @@ export function shownSteps(stored) {
 export const linesOf = (steps, single) => [...Map.groupBy(steps, s => !single && s.part_of || s).values()].map(steps => ({ steps, fold: single ? null : steps[0].part_of }));
 
 // historyOf lists lines of an instance. marked has the label, or '', for the number of each step that is to stand out.
-// told has the explanation or the rule that the page shows above.
+// told has the explanation, the rule or the id of the possible deviation that the page shows above.
 export function historyOf(instance, lines, marked, told = {}) {
   const lasts = lines.map(l => l.steps.at(-1)), longest = Math.max(1, ...lasts.map((s, n) => n ? timeOf(s) - timeOf(lasts[n - 1]) : 0));
   return h(lines.some(l => l.fold) ? 'ol.run.folded' : 'ol.run', null, lines.map((l, n) => line(instance, l, lasts[n - 1], longest, marked, told)));

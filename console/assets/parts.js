@@ -62,10 +62,17 @@ export const command = text => {
 // quoted makes one word of a shell of a text.
 export const quoted = text => /^[\w@%+=:,./-]+$/.test(text) ? text : `'${String(text).replaceAll("'", "'\\''")}'`;
 
+/** @typedef {unknown[]} Column Its title and its class. */
+
+/** @type {(columns: Column[]) => HTMLElement} */
+export const tableHead = columns => h('thead', null, h('tr', null, columns.map(([title, c]) => h(`th${c ? '.' + c : ''}`, { scope: 'col' }, title))));
+
+/** @type {(columns: Column[], r: {key: string, cells: unknown[], class?: string}) => HTMLElement} */
+export const tableRow = (columns, r) => h(`tr${r.class ? '.' + r.class : ''}`, { 'data-key': r.key },
+  r.cells.map((cell, i) => h(`td${columns[i][1] ? '.' + columns[i][1] : ''}`, { 'data-label': typeof columns[i][0] === 'string' && columns[i][0] }, cell)));
+
 // table has columns [title, class] and rows {key, cells, href, class}.
-export const table = (columns, rows) => h('table', null,
-  h('thead', null, h('tr', null, columns.map(([title, c]) => h(`th${c ? '.' + c : ''}`, { scope: 'col' }, title)))),
-  h('tbody', null, rows.map(r => h(`tr${r.class ? '.' + r.class : ''}`, { 'data-key': r.key }, r.cells.map((cell, i) => h(`td${columns[i][1] ? '.' + columns[i][1] : ''}`, { 'data-label': typeof columns[i][0] === 'string' && columns[i][0] }, cell))))));
+export const table = (columns, rows) => h('table', null, tableHead(columns), h('tbody', null, rows.map(r => tableRow(columns, r))));
 
 // facts shows pairs of a name and a value.
 export const facts = pairs => h('dl.facts', null, pairs.filter(Boolean).map(([term, value]) => h('div', null, h('dt', null, term), h('dd', null, value))));

@@ -8,7 +8,7 @@ import { h } from './dom.js';
 import { count } from './format.js';
 import { mayDecide } from './session.js';
 
-/** @typedef {{id: string, spec: string, left?: boolean}} Deviation */
+/** A deviation, or a doubt with the marks that it allows. @typedef {{id: string, spec: string, marks?: string[], left?: boolean}} Deviation */
 
 const most = 100; // of one request, which the server applies as a whole or not at all
 
@@ -59,15 +59,29 @@ function onclick(event) {
   set(all.slice(Math.min(from, to), Math.max(from, to) + 1), box.checked);
 }
 
-/** The box of a line, if the caller may mark it. @type {(d: Deviation, title: string) => HTMLElement | null} */
+/** @type {(d: Deviation) => boolean} */
+const mayMark = d => mayDecide(d.spec) && d.marks?.length !== 0;
+
+/** The box of a row, if the caller may mark it. @type {(d: Deviation, title: string) => HTMLElement | null} */
 export function boxOf(d, title) {
-  return mayDecide(d.spec) ? h('input.pick', { type: 'checkbox', value: d.id, 'aria-label': `Select ${title}`, onclick }) : null;
+  const attributes = { type: 'checkbox', value: d.id, 'data-marks': d.marks?.join(), 'aria-label': `Select ${title}`, onclick };
+  return mayMark(d) ? h('input.pick', attributes) : null;
+}
+
+/** Returns the marks that each selected doubt allows. @type {() => string[][]} */
+const marksOfDoubts = () => ticked().flatMap(box => (box.dataset.marks ? [box.dataset.marks.split(',')] : []));
+
+/** Says which marks the form does not offer. @type {(marks: string[][]) => string} */
+function aboutMarks(marks) {
+  const refused = ['fixed', 'known'].filter(state => marks.some(allowed => !allowed.includes(state)));
+  if (!refused.length) return 'The rows stay in place meanwhile.';
+  return `${ticked().length > 1 ? 'Some of them' : 'It'} cannot be marked as ${refused.join(', and some not as ')}.`;
 }
 
 /** The box for all lines, if the caller may mark any. @type {(list: Deviation[]) => HTMLElement | null} */
 export function boxOfAll(list) {
   const attributes = { type: 'checkbox', id: 'pick-all', 'aria-label': 'Select all', onclick: selectAll };
-  return list.some(d => mayDecide(d.spec)) ? h('input', attributes) : null;
+  return list.some(mayMark) ? h('input', attributes) : null;
 }
 
 /** Returns the bar that holds the form while lines are selected, and then says what it did. @type {() => HTMLElement} */
@@ -75,18 +89,15 @@ export function selectionBar() {
   const bar = h('section.selection', { 'data-key': 'selection', 'data-own': 'selection' });
   const counter = h('b');
   const result = h('p.result', { role: 'status' });
-  const heading = h(
-    'p',
-    counter,
-    h('small', ' The lines stay in place meanwhile. '),
-    h('button.plain', { type: 'button', onclick: clearSelection }, 'Clear'),
-  );
+  const hint = h('small');
+  const heading = h('p', counter, ' ', hint, ' ', h('button.plain', { type: 'button', onclick: clearSelection }, 'Clear'));
   const form = triageForm({
     heading,
     selected: () => ticked().map(box => box.value),
     done: (/** @type {Node} */ text, /** @type {number} */ n) => {
+      const what = marksOfDoubts().length ? count(n, 'entry', 'entries') : count(n, 'deviation');
       clearSelection();
-      result.replaceChildren(h('b', `${count(n, 'deviation')}: `), text);
+      result.replaceChildren(h('b', `${what}: `), text);
     },
   });
   const draw = () => {
@@ -94,6 +105,8 @@ export function selectionBar() {
     const rest = boxes().length - n;
     counter.textContent = n === most && rest ? `${n} selected, which is the most at once` : `${n} selected`;
     Object.assign(document.getElementById('pick-all') ?? {}, { checked: n > 0 && !rest, indeterminate: n > 0 && rest > 0 });
+    hint.textContent = aboutMarks(marksOfDoubts());
+    form.offer(marksOfDoubts());
     form.hidden = n === 0;
     if (form.hidden) form.reset();
   };

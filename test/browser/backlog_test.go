@@ -46,7 +46,7 @@ func startBacklog(t testing.TB) (*node, string) {
 
 // lines waits until the list has so many lines.
 func lines(n int) chromedp.Action[chromedp.Void] {
-	return chromedp.WaitVisible(fmt.Sprintf(`//div[@class="deviations"]//tbody[count(tr) = %d]`, n))
+	return chromedp.WaitVisible(fmt.Sprintf(`//div[@class="deviations"][count(.//tr[@data-key]) = %d]`, n))
 }
 
 // press types keys as a keyboard does. chromedp.KeyEvent sends each character by itself, also if a shortcut has taken its key.

@@ -171,18 +171,3 @@ func TestSearch(t *testing.T) {
 	do("too many to look at", chromedp.Navigate(large+"#/instances?q=248"), saying("tbody[count(tr) = 1]", "248-b"), saying("p", "The search stopped early"), saying("a", "Search further"))
 	complaints.check(t)
 }
-
-// What was not checked has a page, and is marked there like a deviation.
-func TestNotChecked(t *testing.T) {
-	t.Parallel()
-	ctx, complaints := openBrowser(t)
-	n, do := startCluster(t, 1)[0], actor(t, ctx)
-	shop(t, n, "order", "cart", "pay", "paid")
-	n.begin(t, "order", "o-1")
-	n.send(t, "transitions:batch", map[string]any{"transitions": []any{map[string]any{"id": "<b>lost</b>", "action": "pay"}}})
-	do("it is listed", chromedp.Navigate(n.console), chromedp.WaitVisible(".headline.unknown"), saying("h3", "Mend what is reported"), saying("li", "0 judged, 0 ignored, 1 unchecked"))
-	do("its page", chromedp.Click(`ul.blind a[href^="#/deviations/"]`), saying("h1", "Not checked"), saying("td", "<b>lost</b>"))
-	do("fixed", chromedp.Click(`//button[.="Mark as fixed"]`), chromedp.WaitVisible("[data-state=fixed]"))
-	do("the list is green", chromedp.Click("nav a[data-page=overview]"), saying(`section[@class="headline"]`, "No deviations"), saying("h3", "Nothing to do"))
-	complaints.check(t)
-}

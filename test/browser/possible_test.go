@@ -103,18 +103,24 @@ func TestPossibleDeviations(t *testing.T) {
 	do("a notice", saying(`*[@id="notice"]`, "possible deviation plan: closed"))
 	race("p-2", "bill")
 	race("p-3", "<img>")
-	const bill = `//ul[contains(@class, "possibles")]//a[@class="main"][contains(., "bill")]`
-	do("the overview", chromedp.Navigate(n.console), saying("h1", "2 possible deviations"), saying("h2", "Possible deviations"), saying("li", "2 instances"), saying("li", "<img>"), saying("li", "To decide it"))
+	const bill = `//tbody[contains(@class, "doubts")]//a[@class="main"][contains(., "possible deviation")][contains(., "bill")]`
+	do("the overview", chromedp.Navigate(n.console), saying("h1", "2 possible deviations"), lines(2), saying("td", "<img>"),
+		saying("td", `Action "bill" from state "closed"`), saying("td", "Synchronise the clocks"), chromedp.WaitVisible(".doubts .chart rect"))
 	inDoubt("overview")
-	do("the specification", chromedp.Navigate(n.console+"#/specifications/plan"), saying("summary", "Possible deviations"), chromedp.WaitVisible(bill))
+	do("the specification", chromedp.Navigate(n.console+"#/specifications/plan"), saying("h3", "Change what you report"), chromedp.WaitVisible(bill))
 	inDoubt("specification")
-	do("its page", chromedp.Click(bill), saying("h1", "Possible deviation: closed"), saying("td", "p-1"), saying("p", "To decide it"),
-		saying("p", "See clocks in docs/verdicts.md#not-checked"))
-	inDoubt("line")
-	do("its history", chromedp.Click(".newest a.main"), chromedp.WaitVisible(`//ol/li[contains(@class, "possible")][contains(., "bill")][contains(., "To decide it")]`))
+	do("its page", chromedp.Click(bill), saying("h1", "possible deviation: closed"), saying("td", "p-1"), saying("p", "Synchronise the clocks"),
+		saying(`p[@class="explanation"]`, `Action "bill" from state "closed"`), saying("p", "See clocks in docs/verdicts.md#not-checked"),
+		chromedp.WaitVisible(".times rect"))
+	const atFault = `section[@class="example"][contains(., "%s")]//li[contains(@class, "here")][contains(., "bill")]`
+	do("an example marks the step", saying(fmt.Sprintf(atFault, "p-2"), "step in doubt"))
+	do("an older example", chromedp.Click(`//a[.="Older ›"]`), saying(fmt.Sprintf(atFault, "p-1"), "step in doubt"))
+	inDoubt("entry")
+	do("its history", chromedp.Click(".newest a.main"), chromedp.WaitVisible(`//ol/li[contains(@class, "possible")][contains(., "bill")][contains(., "Synchronise the clocks")]`))
 	inDoubt("instance")
 	do("known", chromedp.Click("ol.run .why.possible a"), chromedp.SendKeys("[name=owner]", "desk"), chromedp.SendKeys("[name=note]", "a handover"),
 		chromedp.Click(`//button[.="Mark as known"]`), chromedp.WaitVisible("[data-state=known]"))
-	do("the other one stays", chromedp.Click("nav a[data-page=overview]"), saying("h1", "; 1 possible deviation"), saying(`li[@class="calm"]`, "a handover"), saying(`li[@class="possible"]`, "<img>"))
+	do("the other one stays", chromedp.Click("nav a[data-page=overview]"), saying("h1", "; 1 possible deviation"), lines(1), saying("td", "<img>"))
+	do("the known one", chromedp.Click(`//div[@class="filters"]/a[contains(., "Known")]`), saying(`tr[@class="calm"]`, "a handover"))
 	complaints.check(t)
 }

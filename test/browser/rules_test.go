@@ -79,7 +79,7 @@ func TestRules(t *testing.T) {
 	shows("#/instances/p-1", "Each step of its history is ok")
 	report("p-2", "pay", 10*time.Second)
 	report("p-2", "ship", 10*time.Second+100*time.Millisecond)
-	shows("#/instances/p-2", "possible deviation: cart → ship", "To decide it")
+	shows("#/instances/p-2", "possible deviation: cart → ship", "could explain")
 	do("it does not look fine", chromedp.WaitVisible(".headline.unknown"))
 	shows("#/instances?where=order_unknown", "p-2", "possible deviation: cart → ship")
 }

@@ -5,15 +5,15 @@ import { h, name } from '../dom.js';
 import { aboutVersion, api, transition } from '../api.js';
 import { many, moves } from '../charts.js';
 import { triageForm } from '../decision.js';
-import { allBlindSpots, course, decided, firstOf, headingOf, headlineOf, lastOf, lookOf, missing, nearbyLosses, span, stateOf, titleOf, upgrade, worstFirst } from '../deviations.js';
-import { exampleOf, inCommon, loadDiagnosis } from '../diagnosis.js';
-import { possibleMark, possibleTitle } from '../doubts.js';
+import { course, decided, firstOf, headlineOf, lastOf, lookOf, missing, nearbyLosses, span, stateOf, titleOf, upgrade, worstFirst } from '../deviations.js';
+import { exampleOf, inCommon, loadDiagnosis, loadPossibleExample } from '../diagnosis.js';
 import { ago, moment, number } from '../format.js';
 import { graph } from '../graph.js';
 import { actionNoun } from '../steptext.js';
 import { change, command, consequences, facts, headline, instanceLink, link, listLink, quoted, specLink, step, styleOf, table } from '../parts.js';
 import { loadOverdue, oneLine, overdueNote, particulars, ruleLink, selecting, violations, wordOf } from '../rules.js';
 import { mayDecide, mayReadAll } from '../session.js';
+import { allDoubts, doubtTitle, headingOf, newestCaseOf, whyUnchecked } from '../unchecked.js';
 
 const listed = 10, minute = 60e3;
 
@@ -24,7 +24,7 @@ function named({ path, query }) {
 }
 const stepOf = query => ({ from: query.from || '', action: query.action || '', to: query.to || '' });
 
-export const title = ({ query }, { d, spot }) => spot ? spot.possible ? `Possible deviation: ${spot.possible.title}` : 'Not checked' : d && titleOf(d).textContent || query.name || 'Deviation';
+export const title = ({ query }, { d, spot }) => spot ? spot.possible ? `Possible deviation: ${spot.possible.title}` : spot.title || 'Not checked' : d && titleOf(d).textContent || query.name || 'Deviation';
 
 // loadRule returns the versions of a rule, the one to show, and for a deadline where instances are overdue.
 async function loadRule(spec, { rules }, rule, version, signal) {
@@ -37,18 +37,26 @@ async function loadRule(spec, { rules }, rule, version, signal) {
   return { r, versions, all: model && moves(model, odd.deviations), overdue };
 }
 
+/** The chart begins with the first time, and has at least as many minutes as it has bars. @type {(d?: {first_time?: string, last_stored_time?: string}) => string | undefined} */
+const chartStart = d => d?.first_time && new Date(Math.min(Date.parse(d.first_time), Date.parse(d.last_stored_time || d.first_time), Date.now() - 23 * minute)).toISOString();
+
+/** Adds the occurrences to a doubt, and to a possible deviation its course and an example. @type {(b: object, query: object, signal: AbortSignal) => Promise<object>} */
+async function loadDoubt(b, query, signal) {
+  const found = await api.deviations({ ...worstFirst, ids: b.id, since: b.possible && chartStart(b), occurrences: listed }, signal);
+  // A list with a time counts a doubt that has ended as open, so it does not give the state.
+  const detailed = allDoubts(found).find(each => each.id === b.id);
+  const spot = { ...b, occurrences: (detailed ?? b).occurrences, course: detailed?.course ?? [] };
+  return { found, spot, spec: b.spec, example: b.possible ? await loadPossibleExample(spot, query, signal) : null };
+}
+
 export async function load(params, signal) {
   const asked = named(params), first = await api.deviations({ ...worstFirst, ...asked, limit: 1 }, signal);
   if (!first.summary) return { found: first };
-  const spotIn = found => allBlindSpots(found).find(b => asked.ids && b.id === asked.ids);
-  if (spotIn(first)) {
-    const found = await api.deviations({ ...worstFirst, ...asked, occurrences: listed }, signal);
-    return { found, spot: spotIn(found) || spotIn(first), spec: spotIn(first).spec };
-  }
+  const doubt = allDoubts(first).find(b => asked.ids && b.id === asked.ids);
+  if (doubt) return loadDoubt(doubt, params.query, signal);
   const known = asked.ids || asked.rule || params.query.action ? first.list[0] : null;
   const spec = known?.spec ?? asked.spec, rule = known?.rule || asked.rule, version = params.query.version || known?.spec_version;
-  // The chart begins with the first time, and has at least as many minutes as it has bars.
-  const since = known?.first_time && new Date(Math.min(Date.parse(known.first_time), Date.parse(known.last_stored_time || known.first_time), Date.now() - 23 * minute)).toISOString();
+  const since = chartStart(known);
   const [found, { changes }, learned, story] = await Promise.all([
     known || rule ? api.deviations({ spec, rule, ids: known?.id, since, only_list: !rule, occurrences: listed }, signal) : first,
     spec ? api.changes({ subject: spec, limit: 50 }, signal).catch(() => ({ changes: [] })) : { changes: [] },
@@ -94,8 +102,8 @@ function demand({ rule }, title = '') {
 // aboutRule shows how often a rule held, and where it could not be checked.
 function aboutRule({ r, versions, all, overdue }) {
   const { rule, counts: c } = r, deadline = rule.expect.length > 0;
-  const whyUnchecked = o => (o.finding.cause_and_cure || o.finding.explanation).replace(`Rule ${JSON.stringify(rule.name)} was not checked for ${JSON.stringify(o.instance)}: `, '');
-  const unchecked = r.occurrences.filter(o => wordOf(o.finding) === 'unchecked').map(o => ({ ...o, seq: o.finding.seq, ofRows: o.finding.existing_rows, explanation: whyUnchecked(o) }));
+  const why = o => whyUnchecked(rule.name, o.instance, o.finding.cause_and_cure || o.finding.explanation);
+  const unchecked = r.occurrences.filter(o => wordOf(o.finding) === 'unchecked').map(o => ({ ...o, seq: o.finding.seq, ofRows: o.finding.existing_rows, explanation: why(o) }));
   return h('section', { 'data-key': 'rule' }, h('h2', null, 'The rule', h('small', null, `in version ${r.spec_version}`)),
     versions.length > 1 ? h('div.choice', null, versions.map(v => h('a', { href: ruleLink(v.spec, v.spec_version, rule.name), 'aria-current': v === r ? 'true' : null }, `Version ${v.spec_version}`))) : null,
     facts([['Passed', number(c.passed)], [deadline ? 'Overdue' : 'Broken', number(violations(r))], (deadline || Number(c.withdrawn) > 0) && ['Withdrawn', number(c.withdrawn)], ['Unchecked', number(c.unchecked)]]),
@@ -141,30 +149,48 @@ function absent(data, { path, query }) {
     command(`spex deviations${spec ? ` --spec ${quoted(spec)}` : ''}`)];
 }
 
-// notChecked is the page of a possible deviation, or of another line of what was not checked.
-function notChecked({ found, spot: b }) {
-  const form = mayDecide(b.spec) ? triageForm({ heading: h('h2', 'Triage'), d: b }) : h('p.quiet', null, 'Your token may read, and not set the state of this line.');
-  const examples = b.possible ? b.occurrences.map(o => ({ ...o, explanation: '' })) : b.occurrences; // the text would only repeat the row
-  const top = b.possible ? headline(lookOf(b), ['Possible deviation: ', possibleTitle(b.possible)], [stateOf(b), ' ', possibleMark(), ', which is not proved'])
-    : headline(lookOf(b), 'Not checked', [stateOf(b), ` ${headingOf(b)}`]);
-  return [top, missing(found),
+/** Says what to do about a doubt: in a sentence, and then at length. @type {(b: object) => HTMLElement} */
+function toDo(b) {
+  if (b.state === 'fixed' && !b.triage?.state) return h('p.explanation', name(b.remedy)); // it has ended by itself, and the remedy says why
+  const more = b.advice && b.remedy.startsWith(b.advice) ? b.remedy.slice(b.advice.length).trim() : b.remedy;
+  return h('section.todo', { 'data-key': 'todo' }, h('h2', headingOf(b) || 'What to do'),
+    b.advice ? h('p', name(b.advice)) : null, more ? h('p', name(more)) : null,
+    h('p.quiet', 'See ', h('code', b.possible?.reason || b.kind), ' in docs/verdicts.md#not-checked.'));
+}
+
+/** Returns what an occurrence of a doubt adds to the page's title and to its instance's name. @type {(b: object, o: object, rule?: object) => string} */
+function particularsOfCase(b, o, rule) {
+  if (!b.possible) return whyUnchecked(b.rule, o.instance, o.explanation).replace(` for ${JSON.stringify(o.instance)}:`, ':');
+  if (!b.possible.explanation || b.possible.kind === 'REPORT_KIND_DEVIATION') return ''; // it has no values
+  return rule ? particulars(o.explanation, rule) : o.explanation;
+}
+
+/** The page of a possible deviation, or of anything else that was not checked. @type {(data: object, params: object) => unknown[]} */
+function doubtPage({ found, spot: b, example }, params) {
+  const form = mayDecide(b.spec) ? triageForm({ heading: h('h2', 'Triage'), d: b }) : h('p.quiet', null, 'Your token may read, and not set the state of this entry.');
+  const [fault, why] = b.possible?.explanation ? [b.possible.explanation, b.possible.why] : [b.text, newestCaseOf(b)];
+  const last = b.example?.instance ? [' ', h('a', { href: instanceLink(b.example.instance, b.example.seq) }, name(b.example.instance))] : null;
+  const rule = found.rules.findLast(r => r.spec === b.spec && r.rule.name === b.possible?.rule)?.rule;
+  const cases = b.occurrences.map(o => ({ ...o, explanation: particularsOfCase(b, o, rule) }));
+  const howMany = Number(b.total) && !b.possible ? `${number(b.count)} of ${number(b.total)}` : number(b.count);
+  return [headline(lookOf(b), doubtTitle(b), [stateOf(b), b.possible ? ' neither proved nor ruled out' : ' not checked']), missing(found),
     h('div.split.detail', { 'data-key': b.id },
-      h('div', null, h('p.explanation', null, name(b.text)),
-        b.kind === 'rule_unchecked' && b.example ? h('p', null, name(b.example.explanation)) : null,
-        h('p', null, name(b.remedy)), b.triage ? h('p.decided', null, decided(b)) : null,
-        h('p.quiet', null, 'See ', h('code', null, b.possible?.reason || b.kind), ' in docs/verdicts.md#not-checked.'),
-        facts([Number(b.instances) > 0 && ['Instances in doubt', number(b.instances)], b.last_time && ['Last', ago(b.last_time)]])),
-      h('aside', null, b.marks.length ? form : null),
-      h('div', null, b.occurrences.length ? h('section.newest', null, h('h2', null, 'Instances', h('small', null, 'the newest first')), instances(examples)) : null,
+      h('div', null, h('p.explanation', null, name(fault)), why ? h('p.explanation', null, name(why)) : null,
+        b.triage ? h('p.decided', null, decided(b)) : null,
+        facts([Number(b.count) > 0 && [b.possible ? 'Instances' : 'Count', howMany], !b.possible && Number(b.instances) > 0 && ['Instances in doubt', number(b.instances)],
+          b.first_time && ['Since', moment(b.first_time)], b.last_time && ['Last', [ago(b.last_time), last]]]),
+        toDo(b), exampleOf(b, example, {}, params, rule)),
+      h('aside', null, b.course.length ? chart(b, found.periods) : null, b.marks.length ? form : null),
+      h('div', null, b.occurrences.length ? h('section.newest', null, h('h2', null, 'Instances', h('small', null, 'the newest first')), instances(cases, fault)) : null,
         b.where ? h('p', null, h('a', { href: link(['instances'], { spec: b.spec, where: b.where }) }, 'List its instances')) : null)),
     command(`spex deviations ${b.id}`)];
 }
 
 export function view(data, params) {
   const { found, d, r, spec, version, changes, learned, diagnosis, example } = data;
-  const crumbs = h('p.crumbs', null, h('a', { href: listLink() }, 'Deviations'), spec ? [' / ', h('a', { href: specLink(spec) }, name(spec))] : null, d ? ` / ${d.id}` : null);
+  const crumbs = h('p.crumbs', null, h('a', { href: listLink() }, 'Deviations'), spec ? [' / ', h('a', { href: specLink(spec) }, name(spec))] : null, d || data.spot ? ` / ${(d || data.spot).id}` : null);
   if (!found.summary) return h('div', null, crumbs, headline('unknown', headlineOf(found)), upgrade());
-  if (data.spot) return h('div', null, crumbs, notChecked(data));
+  if (data.spot) return h('div', null, crumbs, doubtPage(data, params));
   if (!d) return h('div', null, crumbs, absent(data, params));
   const t = d.transition, at = (time, instance) => time && [time, instance ? [' ', h('a', { href: instanceLink(instance) }, name(instance))] : null];
   return h('div', null, crumbs,

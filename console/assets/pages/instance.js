@@ -61,7 +61,7 @@ export function view({ instance: i, steps: stored, held, lost, links, first_kept
       Number(first) > 1 ? h('p.quiet', null, `Steps before ${first} are no longer kept.`) : null,
       older ? h('p', null, h('a', { href: link(['instances', path[1]], { ...query, to: 1000 }) }, 'Show older steps')) : null,
       historyOf(i, linesOf(steps, query.single), new Map([[query.step, '']])),
-      steps.some(s => s.part_of) ? h('p', null, h('a', { href: link(path, { ...query, single: query.single ? '' : 1 }) }, query.single ? 'Show one line for each transaction' : 'Show the single steps')) : null,
+      steps.some(s => s.part_of) ? h('p', null, h('a', { href: link(path, { ...query, single: query.single ? '' : 1 }) }, query.single ? 'Show one row for each transaction' : 'Show the single steps')) : null,
       setAside(stored.filter(isSetAside))),
     h('aside', null, h('h2', null, 'Its path'), way.length ? graph(i.spec, { instance: i.id, spec_version: i.spec_version }, way, { tall: true, here: i.state, badges }) : null)),
     i.positions.length ? h('details.quiet.positions', { 'data-key': 'positions' }, h('summary', null, 'How far its sources are read'),

@@ -2,11 +2,12 @@
 
 import { h, name } from '../dom.js';
 import { api, settings } from '../api.js';
-import { ago, count, moment, number } from '../format.js';
-import { change, command, consequences, empty, headline, instanceLink, lastViews, link, specLink, table } from '../parts.js';
-import { allBlindSpots, blindSpots, course, firstOf, headlineOf, isPossible, lastDecision, lastOf, linkTo, lookOf, lookOfAll, missing, nearbyLosses, possibleList, stateOf, titleOf, upgrade } from '../deviations.js';
-import { commandOf, countIn, filters, requestOf, toView } from '../filters.js';
-import { boxOf, boxOfAll, holdStill, selectionBar } from '../selection.js';
+import { ago, count, number } from '../format.js';
+import { change, command, empty, headline, lastViews, link, specLink } from '../parts.js';
+import { headlineOf, lookOfAll, missing, upgrade } from '../deviations.js';
+import { commandOf, countIn, filters, requestOf, toView, withDoubts } from '../filters.js';
+import { entryTable } from '../rows.js';
+import { holdStill, selectionBar } from '../selection.js';
 import { health, latest } from './cluster.js';
 
 const page = 50, most = 1000, shownBeside = 8;
@@ -40,68 +41,42 @@ const accountList = all => h('ul.notes', null, all.map(a => h('li', { 'data-key'
   name(a.spec || 'Any specification'), `: ${number(a.received)} from `, name(a.reporter),
   h('small', null, `${number(a.judged)} judged, ${number(a.ignored)} ignored${reasons(a.ignored_reasons)}, ${number(a.unchecked)} unchecked${reasons(a.unchecked_reasons)}`))));
 
-function possible(found) {
-  const all = allBlindSpots(found).filter(isPossible);
-  return all.length ? h('section', { 'data-key': 'possible' }, h('h2', null, 'Possible deviations', h('small', null, number(all.length))), some(all, possibleList)) : null;
-}
-
-function notChecked(found) {
-  const all = allBlindSpots(found).filter(b => !isPossible(b));
-  return all.length ? h('section', { 'data-key': 'blind' }, h('h2', null, 'Not checked'), some(all, blindSpots)) : null;
-}
-
 const beside = (found, checked) => h('aside', null,
-  notChecked(found),
   checked.length ? h('section', { 'data-key': 'checked' }, h('h2', null, 'Checked'), some(checked, checkedList)) : null,
   found.accounts?.length ? h('section', { 'data-key': 'accounts' }, h('h2', null, 'Received'), some(found.accounts, accountList)) : null,
   found.changes.length ? h('section', { 'data-key': 'changes' }, h('h2', null, 'Who changed what'), h('ul.changes', null, found.changes.map(c => change(c)))) : null);
 
-function row(d, periods) {
-  const title = titleOf(d);
-  const owner = d.triage?.owner;
-  const about = [d.spec && h('a', { href: specLink(d.spec) }, name(d.spec)), d.rule_title && name(d.rule), firstOf(d) && `since ${moment(firstOf(d))}`, d.id];
-  return {
-    key: d.id, class: lookOf(d),
-    cells: [
-      boxOf(d, title.textContent), d.left ? '?' : stateOf(d),
-      [h('a.main', { href: linkTo(d) }, title), h('small', about.filter(Boolean).map((part, i) => [i ? ' · ' : null, part])),
-        d.left ? h('small.unknown', 'It has left this view. Somebody may have marked or assigned it.') : null,
-        d.consequences ? h('small', consequences(d, 1)) : null,
-        d.triage?.state ? h('small.decided', lastDecision(d.triage, d.state)) : null,
-        d.advice ? h('small', name(d.advice)) : null,
-        ...nearbyLosses(d, 'small')],
-      owner ? h('a', toView({ owner, unassigned: '' }), name(owner)) : null,
-      course(d, periods), number(d.count),
-      [ago(lastOf(d)), d.last_instance ? h('small', h('a', { href: instanceLink(d.last_instance) }, name(d.last_instance))) : null],
-    ],
-  };
-}
-
 // none says why the list is empty, and where else to look.
-function none({ failures, summary, facets }, query) {
+function none({ failures, summary }, facets, query) {
   if (failures.length) return 'The shards that answered have none to list here.';
-  if (summary.nothing_checked) return 'There is nothing to list.';
   const others = countIn(facets, 'all');
+  if (summary.nothing_checked && !others) return 'There is nothing to list.';
   return ['The list has none that match these filters. ',
     others ? h('a', toView({ state: 'all' }), `Show ${number(others)} in other states`) : null,
     !others && query.q ? h('a', { href: link(['instances'], { q: query.q.trim() }) }, 'Find an instance with this text') : null];
 }
 
-function rows(found, query) {
-  const { periods, facets } = found;
-  const list = holdStill(found.list);
-  if (!list.length) return h('p.quiet.none', none(found, query));
+function rows(found, { doubts, facets }, query) {
+  const limit = limitOf(query);
+  const entries = holdStill([...found.list, ...doubts.slice(0, limit)]);
+  if (!entries.length) return h('p.quiet.none', none(found, facets, query));
   const chart = query.since ? 'Received' : query.until ? 'Received that day' : 'Received, 24 h';
-  const columns = [[boxOfAll(list), 'box'], ['State', 'brief'], ['Deviation'], ['Owner', 'owned'], [chart, 'brief.chart'], ['Times', 'number.brief'], ['Last', 'brief']];
-  const more = limitOf(query) < most ? h('a', toView({ to: Math.min(most, 4 * limitOf(query)) }), 'Show more') : 'Search or filter to see others.';
-  return [h('div.deviations', { 'data-key': 'rows' }, table(columns, list.map(d => row(d, periods)))),
-    found.list_truncated ? h('p.further', `These are the first ${number(list.length)} of ${number(countIn(facets, query.state))}. `, more) : null];
+  const further = (shown, all) => h('p.further', `These are the first ${number(shown)} of ${number(all)}. `,
+    limit < most ? h('a', toView({ to: Math.min(most, 4 * limit) }), 'Show more') : 'Search or filter to see others.');
+  const moreDeviations = found.list_truncated ? further(found.list.length, countIn(found.facets, query.state)) : null;
+  return [entryTable(entries, { periods: found.periods, chart, selectable: true, moreDeviations }), doubts.length > limit ? further(limit, doubts.length) : null];
+}
+
+/** The headline begins with the deviations. What follows may be long, so it is smaller. @type {(found: object) => unknown} */
+function twoLevels(found) {
+  const [first, ...rest] = found.summary?.headline.split('; ') ?? [];
+  return rest.length ? [name(first), h('span.hidden', '; '), h('span.rest', name(rest.join('; ')))] : headlineOf(found);
 }
 
 export function view(found, { query }) {
   const well = latest.status && health(latest.status);
   const aside = well && h(`a.aside${well.kind ? '.' + well.kind : ''}`, { href: link(['cluster']) }, h('b', null, well.kind ? `✕ ${well.title}` : '✓ Cluster healthy'), h('span', null, well.line));
-  const top = [headline(lookOfAll(found), headlineOf(found), null, aside), missing(found)];
+  const top = [headline(lookOfAll(found), twoLevels(found), null, aside), missing(found)];
   if (!found.summary) return h('div', null, top, upgrade());
   const checked = found.checked.filter(c => c.spec);
   if (!checked.length && found.summary.nothing_checked && !found.blind_spots.length && !query.spec) {
@@ -109,8 +84,9 @@ export function view(found, { query }) {
       empty('Begin with one of these', h('code', null, 'spex spec apply order.yaml'), ' applies a specification that you wrote, and ', h('code', null, 'spex spec discover log.csv'), ' makes one from a log of events.'),
       command('spex spec list'));
   }
-  const controls = filters(query, found.facets, found.specs ?? checked.map(c => c.spec));
+  const shown = withDoubts(found, query);
+  const controls = filters(query, shown.facets, found.specs ?? checked.map(c => c.spec));
   return h('div', null, top,
-    h('div.split.list', { 'data-key': 'list' }, h('div', null, controls, rows(found, query), selectionBar(), possible(found)), beside(found, checked)),
+    h('div.split.list', { 'data-key': 'list' }, h('div', null, controls, rows(found, shown, query), selectionBar()), beside(found, checked)),
     command(commandOf(query)));
 }

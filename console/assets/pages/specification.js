@@ -7,8 +7,10 @@ import { graph, keyOf, legend } from '../graph.js';
 import { many, moves } from '../charts.js';
 import { change, command, headline, link, quoted, step } from '../parts.js';
 import { countBadges, countsNote, loadCounts } from '../counts.js';
-import { blindSpots, headlineOf, isPossible, linkTo, lookOfAll, missing, possibleList, stateOf, titleOf, upgrade, worstFirst } from '../deviations.js';
+import { headlineOf, linkTo, lookOfAll, missing, stateOf, titleOf, upgrade, worstFirst } from '../deviations.js';
+import { entryTable } from '../rows.js';
 import { ruleLink, violations } from '../rules.js';
+import { doubtsIn } from '../unchecked.js';
 
 export const title = ({ path }) => path[1];
 const shownDeviations = 200;
@@ -60,8 +62,8 @@ export function view({ model, learned, stays, found, rules, counts, deviations, 
   const fields = { spec_version: info.spec_version, view: { main: 'GRAPH_VIEW_MAIN', deviations: 'GRAPH_VIEW_DEVIATIONS' }[mode] };
   const said = h('p.quiet', { 'data-own': keyOf(spec, fields, all) });
   const choice = (key, text) => h('a', { href: link(['specifications', spec], { version: query.version, view: key }), 'aria-current': mode === key ? 'true' : null }, text);
-  const { summary: s, list = [], blind_spots: lines = [] } = found;
-  const possible = lines.filter(isPossible), spots = lines.filter(b => !isPossible(b));
+  const notFixed = entry => entry.state !== 'fixed';
+  const s = found.summary, list = (found.list ?? []).filter(notFixed), doubts = doubtsIn(found, {}).filter(notFixed);
   // What a sealed model did not have may have happened since.
   const taken = new Set(deviations.map(d => JSON.stringify(d.transition))), unseen = (model.coverage?.unseen || []).filter(t => !taken.has(JSON.stringify(t)));
   const grade = info.equivalent ? ', and allows the same as the specification' : '';
@@ -77,14 +79,13 @@ export function view({ model, learned, stays, found, rules, counts, deviations, 
         mode === 'deviations' && !deviations.length ? h('p.quiet', null, 'The graph has no step that deviates.')
           : graph(spec, fields, all, { tall: true, badges: countBadges(counts, spec, info.spec_version), said: g => { if (sentence[mode]) said.textContent = sentence[mode](g); } }), legend(learned || all.some(m => ['unknown', 'new'].includes(m.mark))), said, countsNote(counts, spec)),
       h('aside', null,
-        listed('Deviations', list.map(d => item(linkTo(d), titleOf(d), number(d.count), stateOf(d))), true, s ? s.back + s.open + s.known + s.fixed : 0),
-        possible.length ? h('details', { 'data-key': 'possible', open: true }, h('summary', null, 'Possible deviations', h('small', null, number(possible.length))), possibleList(possible, false)) : null,
-        spots.length ? h('details', { 'data-key': 'blind', open: true }, h('summary', null, 'Not checked', h('small', null, number(spots.length))), blindSpots(spots, false)) : null,
+        listed('Deviations', list.map(d => item(linkTo(d), titleOf(d), number(d.count), stateOf(d))), true, s ? s.back + s.open + s.known : 0),
         listed('Rules', rules.map(ruleItem), true),
         listed('Keeps the state', stays.map(stayItem), true),
         listed('Never happened', unseen.map(t => item('', step(t), '')), false),
         listed('Happened', all.filter(m => !m.mark).sort((a, b) => b.count - a.count).map(m => item('', step(m), number(m.count))), !deviations.length),
         h('details', { 'data-key': 'changes' }, h('summary', null, 'Who changed what'), changes.length ? h('ul.changes', null, changes.map(c => change(c, false))) : h('p.quiet', null, 'Nothing yet.')),
         h('p', null, h('a', { href: link(['instances'], { spec }) }, 'Its instances'), ' · ', h('a', { href: link([], { spec }) }, 'Its deviations')))),
+    doubts.length ? entryTable(doubts, { periods: found.periods }) : null,
     command(learned ? `spex model get ${quoted(spec)}` : `spex deviations --spec ${quoted(spec)}`));
 }
