@@ -99,7 +99,7 @@ function detailOf({ action, detail }) {
     return { verb: verbOf(action), owner, reason, rest: owner ? '' : version || detail };
   }
   const [, id, others, release, until, owner, reason] = /^(\w+)([\w ]*)(?:, in release ([^]*?))?(?:, until (\S+Z))?(?:, for ([^]*?))?(?:: ([^]*))?$/.exec(detail) || [];
-  const what = id && !others ? h('a', { href: link(['deviations', id]) }, 'a deviation') : 'deviations';
+  const what = id && !others ? h('a', { href: link(['deviations', id]) }, 'an entry') : 'several entries';
   if (!state) return { verb: ['assigned ', what], after: [' to ', name(owner || 'nobody')] };
   return { verb: ['marked ', what], after: [` as ${state}`, release ? [' in release ', name(release)] : null, until ? ` until ${moment(until)}` : null], owner, reason };
 }

@@ -14,6 +14,7 @@ import { possibleMark, possibleTitle } from './doubts.js';
  * @property {string} kind
  * @property {string} spec
  * @property {string} rule
+ * @property {string} reason
  * @property {string} state
  * @property {string[]} marks
  * @property {string} text
@@ -59,9 +60,13 @@ export function doubtTitle(b) {
   return h('span.title', name(b.title || b.text));
 }
 
-/** Returns the values of the newest case of a possible deviation, or what an unchecked rule has lacked. @type {(b: Doubt) => string} */
+/**
+ * Returns what went wrong in the newest case: the values of a possible deviation, what a rule has lacked, or a source's own words.
+ * @type {(b: Doubt) => string}
+ */
 export function newestCaseOf(b) {
   if (b.possible) return b.possible.explanation ?? '';
+  if (b.kind === 'source_lost' && b.reason) return b.text.split('. ').slice(1).join('. '); // the first sentence has the count
   if (b.kind !== 'rule_unchecked' || !b.example) return '';
   return `${b.example.instance}: ${whyUnchecked(b.rule, b.example.instance, b.example.explanation)}`;
 }

@@ -87,7 +87,7 @@ func TestTriage(t *testing.T) {
 	do("known", chromedp.SendKeys("[name=note]", "<b>old</b> tills"), chromedp.SendKeys("[name=owner]", "shop team"), chromedp.Click(`//button[.="Mark as known"]`),
 		chromedp.WaitVisible("[data-state=known]"), saying(`p[@class="decided"]`, "until 4 Mar 2099 23:59: <b>old</b> tills"))
 	do("it has left the list", chromedp.Click("nav a[data-page=overview]"), saying("h1", "1 more known"), only("timeout"),
-		saying("li", "Somebody marked a deviation of order as known until 4 Mar 2099"))
+		saying("li", "Somebody marked an entry of order as known until 4 Mar 2099"))
 	do("and can be reached", chromedp.Click(`//div[@class="filters"]/a[contains(., "Known")]`), only("steal"), chromedp.Click("tr.calm a.main"))
 	do("open", chromedp.Click(`//button[.="Mark as open"]`), chromedp.WaitVisible("[data-state=open]"))
 	do("fixed", chromedp.Click(`//button[.="Mark as fixed"]`), chromedp.WaitVisible("[data-state=fixed]"), saying("div", "Marked as fixed"))

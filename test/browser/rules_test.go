@@ -40,7 +40,7 @@ func TestRules(t *testing.T) {
 	const steps, rule = "namespaces/default/instances/o-1/transitions", "#/specifications/order/rule?name="
 	data, now := map[string]string{"amount": markup, "note": markup + "\u202e", "long": fmt.Sprintf("%0250d", 1)}, time.Now()
 	n.send(t, steps, map[string]any{"action": "pay", "data": data, "event_time": now})
-	shows("#/", "2 deviations in", "1 rule unchecked for 100 %", "Not checked", markup)
+	shows("#/", "2 deviations in", "1 rule not fully checked", "Not checked", markup)
 	shows("#/instances/o-1", "amount "+markup, "broken: plain", "unchecked: positive", "overdue: "+markup, "was due at", "✕ 1")
 	shows("#/instances?overdue=1&rules=1", "broken: plain", "overdue: soon", "unchecked: positive")
 	shows(rule+"plain", "is broken", markup, "is false")

@@ -175,7 +175,7 @@ function doubtPage({ found, spot: b, example }, params) {
   const howMany = Number(b.total) && !b.possible ? `${number(b.count)} of ${number(b.total)}` : number(b.count);
   return [headline(lookOf(b), doubtTitle(b), [stateOf(b), b.possible ? ' neither proved nor ruled out' : ' not checked']), missing(found),
     h('div.split.detail', { 'data-key': b.id },
-      h('div', null, h('p.explanation', null, name(fault)), why ? h('p.explanation', null, name(why)) : null,
+      h('div', null, h('p.explanation', null, name(fault)), why && !fault.endsWith(why) ? h('p.explanation', null, name(why)) : null,
         b.triage ? h('p.decided', null, decided(b)) : null,
         facts([Number(b.count) > 0 && [b.possible ? 'Instances' : 'Count', howMany], !b.possible && Number(b.instances) > 0 && ['Instances in doubt', number(b.instances)],
           b.first_time && ['Since', moment(b.first_time)], b.last_time && ['Last', [ago(b.last_time), last]]]),
