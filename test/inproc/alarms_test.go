@@ -163,18 +163,30 @@ rules: [{name: refunded-once, action: refund, require: count.refund == 0}]
 			time.Sleep(15 * time.Second)
 		}
 		refundLate()
-		d.lists("rule_unchecked fixed")
+		d.lists("adoption fixed")
 		refundLate()
-		line := d.lists("rule_unchecked open")
+		line := d.lists("adoption open")
 		if line.Instances != 0 || !strings.Contains(line.Text, "prune_timeout of 10s") {
 			d.t.Errorf("the line is %v", line)
 		}
 		d.must(d.mark(line, triage.Fixed))
-		d.lists("rule_unchecked fixed")
+		d.lists("adoption fixed")
 		refundLate()
-		d.lists("rule_unchecked back")
+		d.lists("adoption back")
 		d.specify(strings.Replace(pruning, "== 0", "< 2", 1))
-		d.lists("rule_never_ran open, rule_unchecked fixed")
+		d.lists("rule_never_ran open, adoption fixed")
+	})
+	atTheDesk(t, "not if only finished instances are pruned", func(d rentalDesk) {
+		d.specify(strings.Replace(pruning, "prunable_states: all", "prunable_states: terminal", 1))
+		adopt := func(id string) {
+			time.Sleep(15 * time.Second)
+			step(d.t, d.Client, id, "refund", "back", client.WithAdopt("rental"), client.WithFromState("back"))
+		}
+		adopt("a")
+		adopt("b")
+		d.must(d.mark(d.lists("adoption open"), triage.Fixed))
+		adopt("c")
+		d.lists("adoption fixed")
 	})
 	atTheDesk(t, "not before anything can have been pruned", func(d rentalDesk) {
 		d.specify(pruning)
@@ -182,7 +194,7 @@ rules: [{name: refunded-once, action: refund, require: count.refund == 0}]
 			step(d.t, d.Client, id, "refund", "back", client.WithAdopt("rental"), client.WithFromState("back"))
 		}
 		time.Sleep(15 * time.Second)
-		if line := d.lists("rule_unchecked open"); strings.Contains(line.Text+line.Remedy, "prune_timeout") {
+		if line := d.lists("adoption open"); strings.Contains(line.Text+line.Remedy, "prune_timeout") {
 			d.t.Errorf("the line is %v", line)
 		}
 	})

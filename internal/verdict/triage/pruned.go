@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/internal/verdict/lookup"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -42,11 +43,17 @@ func (f ListInput) pruningLossOf(b *spexv1.BlindSpot) pruningLoss {
 	instances := past.cases()
 	for _, v := range s.Versions {
 		retention := v.Definition.GetPruneTimeout().AsDuration()
-		if instances > 0 && retention > 0 && v.Applied.Add(retention).Before(time.Unix(0, last)) {
+		mayHavePruned := retention > 0 && v.Applied.Add(retention).Before(time.Unix(0, last))
+		if instances > 0 && mayHavePruned && (b.Kind == RuleUnchecked || v.allowsStepsAfterPruning()) {
 			return pruningLoss{instances, retention}
 		}
 	}
 	return pruningLoss{}
+}
+
+// allowsStepsAfterPruning reports whether the version may prune an instance that can still take a correct step.
+func (v *Version) allowsStepsAfterPruning() bool {
+	return v.Definition.GetPrunableStates().GetKind() != typesv1.PrunableStates_KIND_TERMINAL || len(lookup.Stays(v.Definition)) > 0
 }
 
 // keepsRule reports whether the rule with a name is the same in the newest version as in the given version.

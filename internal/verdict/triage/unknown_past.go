@@ -92,11 +92,11 @@ func (f ListInput) adoptionsOf(spec string) (n uint64, lastByState int64) {
 // judgeUnknownPast sets in d, which AsDeviation has made from b, the state of a blind spot of the kind Adoption or Unseen.
 //
 // Instances that were under way are adopted, and first meet a rule, whenever their next step comes. That is no new case of an adoption that
-// is fixed. Only a new adoption by state is, once a rule is left open after it.
+// is fixed. Only a new adoption by state is, once a rule is left open after it. So is each further instance if pruning may be the cause.
 //
 // A blind spot without a mark is known if the blind spots of all its rules are, since those have covered the past until feature.ListedOnce.
 func (f ListInput) judgeUnknownPast(d *spexv1.DeviationInfo, b *spexv1.BlindSpot, now time.Time) {
-	if b.Kind == Adoption {
+	if b.Kind == Adoption && !f.pruningLossOf(b).recurs() {
 		_, lastByState := f.adoptionsOf(b.Spec)
 		d.Count, d.LastStoredTime = 0, Timestamp(max(min(lastByState, nanos(b.LastTime)), nanos(b.FirstTime)))
 	}
