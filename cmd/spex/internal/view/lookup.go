@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/text/wording"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // MaxModelEvents is the number of events that the cluster keeps of the history of a model.
@@ -18,7 +19,7 @@ const MaxModelEvents = 100
 // NewestVersions returns the newest version of each specification of the namespace, or nil if the
 // server does not answer. Commands use it only to add details to their output.
 func NewestVersions(ctx context.Context, c *client.Client) map[string]uint64 {
-	resp, err := c.ListSpecifications(ctx)
+	resp, err := c.FindSpecifications(ctx, &spexv1.ListSpecificationsRequest{WithoutDeviations: true})
 	if err != nil {
 		return nil
 	}
