@@ -141,7 +141,8 @@ func TestAPossibleDeviationShowsItsValues(t *testing.T) {
 	do("its page", press("j\r"), saying(`p[@class="explanation"]`, values), saying(`li[.//span[.="step in doubt"]]`, values))
 	holds(t, ctx, "the step has one box", `document.querySelectorAll('ol.run .why').length === 1`)
 	do("its instance", chromedp.Click(".newest a.main"), saying("h2", "Its path"), saying("ol", values))
-	do("the adoption", press("u"), lines(2), chromedp.Click(`//a[@class="main"][contains(., "adopted")]`), saying("td", "w-3"))
+	do("the adoption", press("u"), lines(2), chromedp.Click(`//a[@class="main"][contains(., "adopted")]`),
+		saying("h1", "adopted"), saying("td", "w-3"))
 	saysOnce(t, ctx, "was not checked")
 	complaints.check(t)
 }

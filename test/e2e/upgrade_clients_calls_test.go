@@ -27,6 +27,7 @@ var correctedAnswers = map[string]map[string]string{
 		"verify excused":     "a step is missing: spin (refused)",
 		"verify unfinished":  "a step is missing: spin (refused)",
 	},
+	"spex-cc2fa10": {"verify excused": "A step that could explain it was refused. Send the missing step again."},
 }
 
 // A laundryServer is a node for the calls of TestReleasedClients.
