@@ -69,6 +69,7 @@ func (n *Node) beginInstance(ctx context.Context, req beginning, forward func(ve
 			return nil, err
 		}
 	}
+	n.catalog.lease.AwaitFirst(ctx)
 	for current := false; ; current = true {
 		version, refused := n.catalog.machine.VersionForNew(req.GetNamespace(), req.GetSpec(), req.GetSpecVersion())
 		if current || refused == "" {

@@ -20,6 +20,25 @@ type catalogLease struct {
 	refresh func(context.Context) error
 	// began is when the last refresh that succeeded began; nil before the first.
 	began atomic.Pointer[time.Time]
+	// firstAsked is when AwaitFirst was first called; nil before that.
+	firstAsked atomic.Pointer[time.Time]
+}
+
+// AwaitFirst lets a replica catch up that has not done so since its node started. Such a replica may still be applying its log, and so take
+// an old version of a specification for the newest. Steps go on while the catalog has no leader, so all calls together wait for at most
+// leasePatience.
+func (l *catalogLease) AwaitFirst(ctx context.Context) {
+	if l.began.Load() != nil {
+		return
+	}
+	l.firstAsked.CompareAndSwap(nil, new(time.Now()))
+	end := l.firstAsked.Load().Add(leasePatience)
+	if time.Now().After(end) {
+		return
+	}
+	ctx, cancel := context.WithDeadline(ctx, end)
+	defer cancel()
+	_ = l.CatchUp(ctx) // the caller goes on with what the replica has
 }
 
 // Current reports whether the replica has caught up within leaseTime.

@@ -54,6 +54,7 @@ func (r *replica) chooseVersions(ctx context.Context, steps []*batch.Step) (chos
 		if err := r.leads(); err != nil {
 			return nil, err
 		}
+		r.node.catalog.lease.AwaitFirst(ctx)
 		v, doubtful := r.versionFor(wanted.key)
 		if behind || doubtful && !current {
 			if err := r.node.catalog.refresh(ctx); err != nil {

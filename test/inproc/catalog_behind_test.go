@@ -151,3 +151,47 @@ func gateCatalogs(gates *[3]gate) func(int, *server.Config) {
 		}
 	}
 }
+
+// A node that has just started may lead a shard before its catalog has applied the newest version.
+func TestARestartedNodeBeginsInstancesInTheNewestVersion(t *testing.T) {
+	for name, begin := range map[string]func(*testing.T, *client.Client) (*spexv1.StepResponse, error){
+		"a beginning": func(t *testing.T, cl *client.Client) (*spexv1.StepResponse, error) {
+			return cl.Init(testContext(t), "walk", "a")
+		},
+		"an adoption": func(t *testing.T, cl *client.Client) (*spexv1.StepResponse, error) {
+			return cl.Transition(testContext(t), "a", "", "left", client.WithSnapshot("walk"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				var replay gate
+				var withVersion1 uint64
+				c := Start(t, Options{Nodes: 1, Shards: 1, Configure: func(_ int, cfg *server.Config) {
+					cfg.Hooks.Group = func(g *shard.Config) {
+						if _, ok := g.Machine.(*fsm.Catalog); ok {
+							g.Machine = gatedMachine{g.Machine, &replay, withVersion1}
+						}
+					}
+				}})
+				def := pingPong("walk")
+				applied, err := c.Client().ApplySpecification(testContext(t), def)
+				if err != nil {
+					t.Fatal(err)
+				}
+				withVersion1 = applied.GetCatalogIndex()
+				def.Transitions = append(def.Transitions, &typesv1.Transition{From: "left", Action: "rest", To: "right"})
+				apply(t, c.Client(), def)
+				c.Kill(0)
+
+				open := replay.close()
+				defer open()
+				c.Relaunch(0)
+				time.Sleep(5 * time.Second)
+				defer time.AfterFunc(300*time.Millisecond, open).Stop()
+				if resp, err := begin(t, c.Client()); err != nil || resp.GetSpecVersion() != 2 {
+					t.Errorf("version %d, %v", resp.GetSpecVersion(), err)
+				}
+			})
+		})
+	}
+}
