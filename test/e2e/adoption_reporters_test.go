@@ -27,12 +27,7 @@ type leaseReporter interface {
 
 func isOldLease(id string) bool { return strings.HasPrefix(id, "old-") }
 
-func leaseMeta(id string) map[string]string {
-	if strings.HasSuffix(id, "bare") {
-		return nil
-	}
-	return map[string]string{"rate": "40"}
-}
+var leaseMeta = map[string]string{"rate": "40"}
 
 // A leaseClient reports through the queue of the Go client, with row versions. Spex adopts an old lease at its next step.
 type leaseClient struct {
@@ -71,14 +66,14 @@ func (c *leaseClient) meet(old []string) {
 
 func (c *leaseClient) begin(id string) {
 	c.versions[id] = 1
-	c.must(c.client.InitAsync(c.Context(), "lease", id, client.WithMeta(leaseMeta(id))))
+	c.must(c.client.InitAsync(c.Context(), "lease", id, client.WithMeta(leaseMeta)))
 }
 
 func (c *leaseClient) report(id, action string, data client.StepOption) (arrive func()) {
 	c.versions[id]++
 	options := []client.StepOption{
 		data, client.WithVersion(c.versions[id]), client.WithEventTime(time.Now()),
-		client.WithAdopt("lease"), client.WithInstanceMeta(leaseMeta(id)),
+		client.WithAdopt("lease"), client.WithInstanceMeta(leaseMeta),
 	}
 	return func() { c.must(c.client.TransitionAsync(c.Context(), id, action, "", options...)) }
 }
@@ -109,13 +104,13 @@ func newLeaseOutbox(t *testing.T, spex *servers) leaseReporter {
 func (o *leaseOutbox) meet(old []string) {
 	lastStep := client.WithEventTime(time.Now().Add(-20 * 24 * time.Hour))
 	for _, id := range old {
-		o.scene.insert(client.OutboxRow(id, "", "active", client.WithSnapshot("lease"), client.WithInstanceMeta(leaseMeta(id)), lastStep))
+		o.scene.insert(client.OutboxRow(id, "", "active", client.WithSnapshot("lease"), client.WithInstanceMeta(leaseMeta), lastStep))
 	}
 	o.relay = o.scene.startRelay()
 }
 
 func (o *leaseOutbox) begin(id string) {
-	o.scene.insert(client.OutboxRow(id, "", "", client.WithBegins("lease"), client.WithInstanceMeta(leaseMeta(id))))
+	o.scene.insert(client.OutboxRow(id, "", "", client.WithBegins("lease"), client.WithInstanceMeta(leaseMeta)))
 }
 
 func (o *leaseOutbox) report(id, action string, data client.StepOption) (arrive func()) {

@@ -75,16 +75,16 @@ type leasing struct {
 	month   int
 }
 
-// oldLeases are all active at first. A lease whose name ends in "bare" is adopted without its metadata.
+// oldLeases are all active at first.
 var oldLeases = []string{
-	"old-busy", "old-busy-bare", "old-broken", "old-after-mark", "old-after-mark-bare", "old-in-rollout", "old-after-rollout",
+	"old-busy", "old-busy-too", "old-broken", "old-after-mark", "old-after-mark-too", "old-in-rollout", "old-after-rollout",
 	"old-after-restart", "old-renamed", "old-refunded",
 }
 
 func (l *leasing) adopt() {
 	l.meet(oldLeases)
 	l.take("old-broken", "repair") // the complaint came before Spex
-	l.passMonth("old-busy", "old-busy-bare", "old-broken", "new-first")
+	l.passMonth("old-busy", "old-busy-too", "old-broken", "new-first")
 
 	look := l.look()
 	l.wantGates("the adoption", look, 0, 1)
@@ -94,7 +94,7 @@ func (l *leasing) adopt() {
 	l.spex.spex("deviations", "mark", "fixed", look.BlindSpots[0].ID)
 	l.wantGreen("the mark")
 
-	l.passMonth("old-after-mark", "old-after-mark-bare", "new-after-mark")
+	l.passMonth("old-after-mark", "old-after-mark-too", "new-after-mark")
 	l.wantGreen("a month with leases that have woken")
 }
 
@@ -171,7 +171,7 @@ func (l *leasing) plantBugs() {
 			"rule_unchecked forward", "not_checked", 0},
 		{"a missing key", func() { l.take("old-after-mark", "pay", "amount=40") },
 			"rule_unchecked paid-once", "not_checked", 0},
-		{"a malformed amount", func() { l.take("old-busy-bare", "refund", "month=malformed", "amount=1,50") },
+		{"a malformed amount", func() { l.take("old-busy-too", "refund", "month=malformed", "amount=1,50") },
 			"rule_unchecked covered", "not_checked", 0},
 		{"a refund of an unseen payment", func() { l.take("old-refunded", "refund", "month=0", "amount=10") },
 			"possible rule_broken covered", "not_checked", 0},

@@ -26,6 +26,8 @@ rules:
   - {name: within-limit, action: draw, require: meta.limit >= data.used}
 `
 
+var limit = client.WithInstanceMeta(map[string]string{"limit": "9"})
+
 // utility is a node with the specification meters, and a correct meter that has passed all its rules.
 type utility struct{ rentalDesk }
 
@@ -63,17 +65,17 @@ func (u utility) sendAt(id, line string, at time.Time) {
 		data[field] = value
 	}
 	// The step may break a rule.
-	_, _ = u.Transition(u.t.Context(), id, words[0], "", client.WithData(data), client.WithEventTime(at), client.WithAdopt("meter"))
+	_, _ = u.Transition(u.t.Context(), id, words[0], "", client.WithData(data), client.WithEventTime(at), client.WithAdopt("meter"), limit)
 }
 
 func (u utility) snapshot(ids ...string) {
 	for _, id := range ids {
 		time.Sleep(time.Second)
-		step(u.t, u.Client, id, "", "running", client.WithSnapshot("meter"))
+		step(u.t, u.Client, id, "", "running", client.WithSnapshot("meter"), limit)
 	}
 }
 
-// adoptAndAccept adopts the meters a and b, lets the past of a leave each rule open, and marks that.
+// adoptAndAccept adopts the meters a and b, lets the past of a leave two rules open, and marks that.
 func (u utility) adoptAndAccept(state string) {
 	u.snapshot("a", "b")
 	u.send("a", "bill month=jan; read used=5 reading=70; draw used=1")
@@ -109,7 +111,7 @@ func TestAnAdoptionIsToldOnce(t *testing.T) {
 		u.lists("adoption fixed")
 		got, err := u.Get(u.t.Context(), "a")
 		u.must(got, err)
-		if in := got.GetInstance(); !in.GetAdopted() || len(in.GetUncheckedRules()) != 3 {
+		if in := got.GetInstance(); !in.GetAdopted() || len(in.GetUncheckedRules()) != 2 {
 			u.t.Errorf("the instance does not say what was not checked: %v", in)
 		}
 	})
@@ -172,7 +174,6 @@ func TestNoMarkAboutThePastHidesAFault(t *testing.T) {
 		{"a renamed field after an adoption", "a", "read used=5 value=75", `no "reading"`},
 		{"a renamed field beside an unknown previous value", "b", "read used=5 value=75", `no "reading"`},
 		{"a malformed field beside an unknown previous value", "b", "read used=five reading=75", `"five"`},
-		{"a missing field beside unknown metadata", "b", "draw", `no "used"`},
 	} {
 		for _, state := range []string{triage.Known, triage.Fixed} {
 			atTheUtility(t, tt.name+" "+state, func(u utility) {
@@ -194,6 +195,12 @@ func TestNoMarkAboutThePastHidesAFault(t *testing.T) {
 		if summary := u.list(&spexv1.ListDeviationsRequest{}).Summary; summary.Failing != 1 {
 			u.t.Error(summary)
 		}
+	})
+	atTheUtility(t, "missing metadata", func(u utility) {
+		u.adoptAndAccept(triage.Known)
+		step(u.t, u.Client, "bare", "", "running", client.WithSnapshot("meter"))
+		u.send("bare", "draw used=99")
+		u.lists("rule_unchecked open, adoption known")
 	})
 	atTheUtility(t, "after a gap", func(u utility) {
 		time.Sleep(time.Second)
@@ -264,6 +271,23 @@ func TestBackNeedsANewCase(t *testing.T) {
 			if open := settled(u); len(open) != 1 || open[0].State != triage.Back {
 				u.t.Error(open)
 			}
+		})
+	}
+	for name, tt := range map[string]struct{ rule, fault, correct, again string }{
+		"a sum":   {"require: sum.draw.used + data.used < 99", "draw", "draw used=1", "draw used=much"},
+		"a key":   {"per: [month], require: count.draw < 9", "draw used=1", "draw used=1 month=jan", "draw used=1"},
+		"a value": {"require: last.bill.used >= data.used", "bill month=feb; draw used=1", "draw used=1", "bill month=mar; draw used=1"},
+	} {
+		atTheUtility(t, "not the same old step of "+name, func(u utility) {
+			u.specify(strings.Replace(meters, "require: meta.limit >= data.used", tt.rule, 1))
+			u.must(u.Delete(u.t.Context(), "new"))
+			u.install("a")
+			u.send("a", "bill month=jan used=5; draw used=1 month=jan; "+tt.fault)
+			u.must(u.mark(u.lists("rule_unchecked open"), triage.Fixed))
+			u.send("a", tt.correct+"; "+tt.correct)
+			u.lists("rule_unchecked fixed")
+			u.send("a", tt.again)
+			u.lists("rule_unchecked back")
 		})
 	}
 	marked("not a step of an adopted instance", func(u utility) {

@@ -167,7 +167,7 @@ func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Insta
 // an instance. Below feature.ListedOnce it does nothing, and the entry of its rule stands for each.
 func (j *Judge) ListOnce(version *SpecVersionState, in *Instance, res *rules.Result) {
 	if j.Entry.Level >= feature.ListedOnce {
-		version.RuleSet.ListOnce(res, rules.InstanceOrigin{Adopted: in.Adopted, HasMeta: in.Meta != ""})
+		version.RuleSet.ListOnce(res, in.Adopted)
 	}
 }
 

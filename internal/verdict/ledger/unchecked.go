@@ -12,6 +12,8 @@ const (
 	AsUnseen   = "unseen"
 	AsRestored = "restored"
 	AsPossible = "possible"
+	// AsEarlier is for a finding whose cause the entry of its rule has counted already, at an earlier step of the instance.
+	AsEarlier = "earlier"
 )
 
 // These values of Key.Reason are stored, and lie above those of typesv1.UncheckedReason.
@@ -24,15 +26,15 @@ const (
 	unseenReason
 )
 
-// listedAs returns the key that counts an unchecked finding with the key k and a value of ListedAs. It returns false if a restore or a
-// possible deviation stands for the finding: these have their own counts.
+// listedAs returns the key that counts an unchecked finding with the key k and a value of ListedAs. It returns false if a restore, a
+// possible deviation or an earlier finding stands for the finding: these have their own counts.
 func (k Key) listedAs(entry string) (Key, bool) {
 	switch entry {
 	case AsAdoption:
 		k.Version, k.Reason = 0, adoptionReason
 	case AsUnseen:
 		k.Version, k.Reason = 0, unseenReason
-	case AsRestored, AsPossible:
+	case AsRestored, AsPossible, AsEarlier:
 		return k, false
 	}
 	return k, true

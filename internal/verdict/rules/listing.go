@@ -13,31 +13,29 @@ import (
 // The list of deviations has an entry of the rule only for the first sort. So users can accept an adoption, and still hear of a renamed
 // field.
 
-// InstanceOrigin says how Spex has come to know an instance.
-type InstanceOrigin struct {
-	// Adopted is set if Spex has not seen the beginning of the instance, and HasMeta if it has some of its metadata all the same.
-	Adopted, HasMeta bool
-}
-
 // ListOnce sets Finding.ListedAs in the unchecked findings of res, and records in the rule state under which entries the instance is
 // listed. A rule that has had only findings with ListedAs is taken out of res.WasUnchecked if its new finding belongs to an entry that
-// lacks the instance, so that this finding is reported.
-func (s *Set) ListOnce(res *Result, origin InstanceOrigin) {
+// lacks the instance, so that this finding is reported. adopted is set if Spex has not seen the beginning of the instance.
+func (s *Set) ListOnce(res *Result, adopted bool) {
 	state := res.State
-	var unchecked, underRule, firstOfEntry uint64
+	var unchecked, underRule, firstOfEntry, listedSeq uint64
 	for _, f := range res.Findings {
 		i := s.Index(f.Rule)
 		if f.Kind != Unchecked || i < 0 {
 			continue
 		}
 		r := s.rules[i]
-		f.ListedAs = origin.entryFor(f)
+		f.ListedAs = entryFor(f, adopted)
+		wasUnderRule := res.WasUnchecked&^state.ListedElsewhere&r.bit() != 0
 		if slices.ContainsFunc(res.Suspicions, r.isSuspected) {
 			f.ListedAs = ledger.AsPossible
+		} else if wasUnderRule && blamesStepUpTo(f, state.ListedSeq) {
+			f.ListedAs = ledger.AsEarlier
 		}
 		switch {
 		case f.ListedAs == "":
 			underRule |= r.bit()
+			listedSeq = max(listedSeq, f.Seq)
 			firstOfEntry |= r.bit()
 		case f.ListedAs == ledger.AsAdoption && !state.ListedAsAdoption:
 			state.ListedAsAdoption = true
@@ -53,7 +51,16 @@ func (s *Set) ListOnce(res *Result, origin InstanceOrigin) {
 	}
 	wasElsewhere := state.ListedElsewhere
 	state.ListedElsewhere = (wasElsewhere | unchecked&^res.WasUnchecked) &^ underRule
+	state.ListedSeq = max(state.ListedSeq, listedSeq)
 	res.WasUnchecked &^= wasElsewhere & firstOfEntry
+}
+
+// blamesStepUpTo reports whether a rule is unchecked only because a step up to seq, or the metadata, has lacked a value. A sum then stays
+// unknown at each later step, which is no new case.
+func blamesStepUpTo(f *typesv1.Finding, seq uint64) bool {
+	lackedKey := f.Reason == noTotals && f.Text == marks.NoKey
+	lackedValue := f.FieldSeq != 0 && f.FieldSeq <= seq && f.FieldSeq != f.Seq
+	return lackedKey || lackedValue
 }
 
 // Repeats reports whether the unchecked finding f is left out of the feed because the instance has had the reported finding earlier.
@@ -63,19 +70,16 @@ func Repeats(f, earlier *typesv1.Finding) bool {
 }
 
 // entryFor returns the Finding.ListedAs of an unchecked finding that is no possible deviation, or "" if a report is at fault.
-func (o InstanceOrigin) entryFor(f *typesv1.Finding) string {
+func entryFor(f *typesv1.Finding, adopted bool) string {
 	earlierSteps := ledger.AsUnseen
-	if o.Adopted {
+	if adopted {
 		earlierSteps = ledger.AsAdoption
 	}
-	lacksMeta := f.Reason == missing && f.FieldSeq == 1
 	switch {
 	case f.Reason == MissingStep && f.Text == marks.Restore:
 		return ledger.AsRestored
 	case f.Reason == MissingStep:
 		return ledger.AsUnseen
-	case lacksMeta && o.Adopted && !o.HasMeta: // only the beginning would have told it
-		return ledger.AsAdoption
 	case f.Reason == unseen && f.Action == spec.Missed:
 		return ""
 	case f.Reason == unseen && f.Action == spec.Resync:

@@ -368,7 +368,7 @@ func (c *Change) carry(p MigrationInput) *statev1.RuleState {
 		Incomplete: c.convertRuleSet(old.GetIncomplete()) & c.kept, Full: c.convertRuleSet(old.GetFull()) & c.kept, Unchecked: c.convertRuleSet(old.GetUnchecked()) & c.same,
 		Broken: c.convertRuleSet(old.GetBroken()), Late: c.convertRuleSet(old.GetLate()), EventClock: old.GetEventClock(), LogEnded: old.GetLogEnded(),
 		ImpossibleSeq: old.GetImpossibleSeq(), ListedElsewhere: c.convertRuleSet(old.GetListedElsewhere()) & c.same,
-		ListedAsAdoption: old.GetListedAsAdoption(), ListedAsUnseen: old.GetListedAsUnseen(),
+		ListedAsAdoption: old.GetListedAsAdoption(), ListedAsUnseen: old.GetListedAsUnseen(), ListedSeq: old.GetListedSeq(),
 	}
 	for _, doubt := range old.GetDoubts() {
 		if place, ok := c.carriedIndex(int(doubt.Rule)); ok {

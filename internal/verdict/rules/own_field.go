@@ -11,7 +11,7 @@ import (
 // blameOwnField returns why the rule of u is unchecked at this step. why is the reason that its evaluation has named. If that reason lies in
 // the past, and a field that the rule needs from this step is absent or malformed, the result names that field.
 func (c *stepCheck) blameOwnField(u actionRole, why *unknownReason) *unknownReason {
-	if !c.BlamesOwnFields || !u.triggers || !why.mayLieInThePast() {
+	if !c.BlamesOwnFields || !u.triggers || !why.liesBefore(c.Seq) {
 		return why
 	}
 	if !slices.ContainsFunc(u.when, c.lacksField) && !slices.ContainsFunc(u.code, c.lacksField) { // as at each step of an adopted instance
@@ -27,9 +27,11 @@ func (c *stepCheck) blameOwnField(u actionRole, why *unknownReason) *unknownReas
 	return cmp.Or(c.neededForEither(condition{u.when, false}, required), why)
 }
 
-// mayLieInThePast reports whether a value is unknown because earlier steps are, or because the metadata lacks a field.
-func (why *unknownReason) mayLieInThePast() bool {
-	return why.reason == noTotals || why.reason == previousUnknown || why.reason == MissingStep || why.seq == 1
+// liesBefore reports whether a value is unknown at the step seq because earlier steps are, or because one of them or the metadata lacks a
+// field.
+func (why *unknownReason) liesBefore(seq uint64) bool {
+	lacksSteps := why.reason == noTotals || why.reason == previousUnknown || why.reason == MissingStep
+	return lacksSteps || why.seq != 0 && why.seq != seq
 }
 
 // lacksField reports whether an instruction reads a field of the step that is absent or malformed.

@@ -22,6 +22,7 @@ func Clone(state *statev1.RuleState) *statev1.RuleState {
 		Broken: state.Broken, Unchecked: state.Unchecked, Late: state.Late, EventClock: state.EventClock, LogEnded: state.LogEnded,
 		IdleDue: state.IdleDue, ImpossibleSeq: state.ImpossibleSeq, Doubts: cloneAll(state.Doubts), Unseen: cloneAll(state.Unseen),
 		ListedElsewhere: state.ListedElsewhere, ListedAsAdoption: state.ListedAsAdoption, ListedAsUnseen: state.ListedAsUnseen,
+		ListedSeq: state.ListedSeq,
 	}
 	if state.Partial != nil {
 		c.Partial = proto.CloneOf(state.Partial)

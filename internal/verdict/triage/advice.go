@@ -220,8 +220,8 @@ var guides = map[string]guide{
 	},
 	Refused + " " + malformedSteps: {
 		marks: eventMarks, title: "steps from {reporter} were refused: {error}", unit: "step",
-		advice: "Correct the error that Spex returned for each step, and send the step again.",
-		more:   "Spex may not recognise the corrected steps, so mark this fixed afterwards.",
+		advice: "Correct the error that Spex returned for each step, send the step again, and then mark this fixed.",
+		more:   "Spex may not recognise the corrected steps, so this entry can stay until you mark it.",
 	},
 	Dropped: {
 		task: taskSend, group: groupReporter, marks: eventMarks, unit: "step",
@@ -269,7 +269,8 @@ var guides = map[string]guide{
 		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",
 		title: "steps arrived too late to be checked", clause: "{amount} came too late",
 		advice: "Send steps sooner, and give each an event time.",
-		more:   "Spex can put a late step in its place only with 'model: specification'.",
+		more: "Spex can put a late step in its place only with 'model: specification', and not before an adoption: " +
+			"give 'spex instance adopt' an earlier --event-time.",
 	},
 	OutOfOrder: {
 		task: taskReport, group: groupSource, marks: eventMarks, unit: "step",
@@ -334,7 +335,7 @@ var guides = map[string]guide{
 	OlderVersion: {
 		task: taskSpecification, group: groupSpecification, marks: conditionMarks, unit: "instance",
 		title: "instances follow an older version", clause: "{amount} without the newest rules",
-		advice: "Run 'spex spec migrate', or wait until these instances have finished.",
+		advice: "Run 'spex spec migrate NAME', or wait until these instances have finished.",
 	},
 	Learning: {
 		task: taskSpecification, group: groupSpecification, marks: conditionMarks,
@@ -348,7 +349,7 @@ var guides = map[string]guide{
 	},
 	Suspended: {
 		task: taskSpecification, group: groupSpecification, title: "some checks were paused during the last rollout",
-		advice: "Run 'spex spec migrate' if instances that began during the rollout are still running.",
+		advice: "Run 'spex spec migrate NAME' if instances that began during the rollout are still running.",
 		more:   "Spex lists this until you apply the next version.",
 	},
 

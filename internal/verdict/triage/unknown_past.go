@@ -58,6 +58,7 @@ func (f ListInput) unknownPastSpots(spec string, req *spexv1.ListDeviationsReque
 		}
 		b := &spexv1.BlindSpot{Kind: kind, Spec: spec, Count: past.cases(), Where: "size(unchecked_rules) > 0"}
 		addCases(b, past.parts, 0, young)
+		b.Occurrences = slices.CompactFunc(b.Occurrences, func(o, p *spexv1.Occurrence) bool { return o.Instance == p.Instance && o.Seq == p.Seq })
 		if b.Count == 0 || b.LastTime != nil && nanos(b.LastTime) < nanos(req.GetSince()) {
 			continue
 		}

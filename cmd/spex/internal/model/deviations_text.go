@@ -107,7 +107,11 @@ func drawBlindSpot(w io.Writer, p cli.Painter, b *spexv1.BlindSpot, resp *spexv1
 		cli.Printf(w, "\nif it may go on: spex deviations mark known %s --owner OWNER --note WHY\n", b.GetId())
 	}
 	if slices.Contains(b.GetMarks(), triage.Fixed) {
-		cli.Printf(w, "if it should not happen again: spex deviations mark fixed %s\n", b.GetId())
+		when := "if it should not happen again"
+		if b.GetKind() == triage.Adoption {
+			when = "to accept this adoption"
+		}
+		cli.Printf(w, "%s: spex deviations mark fixed %s\n", when, b.GetId())
 	}
 }
 

@@ -3312,8 +3312,10 @@ type RuleState struct {
 	ListedElsewhere  uint64 `protobuf:"varint,47,opt,name=listed_elsewhere,json=listedElsewhere,proto3" json:"listed_elsewhere,omitempty"`
 	ListedAsAdoption bool   `protobuf:"varint,48,opt,name=listed_as_adoption,json=listedAsAdoption,proto3" json:"listed_as_adoption,omitempty"`
 	ListedAsUnseen   bool   `protobuf:"varint,49,opt,name=listed_as_unseen,json=listedAsUnseen,proto3" json:"listed_as_unseen,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The newest step with an unchecked finding that has no listed_as.
+	ListedSeq     uint64 `protobuf:"varint,50,opt,name=listed_seq,json=listedSeq,proto3" json:"listed_seq,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RuleState) Reset() {
@@ -3470,6 +3472,13 @@ func (x *RuleState) GetListedAsUnseen() bool {
 		return x.ListedAsUnseen
 	}
 	return false
+}
+
+func (x *RuleState) GetListedSeq() uint64 {
+	if x != nil {
+		return x.ListedSeq
+	}
+	return 0
 }
 
 // UnseenSteps is one cause for which the totals of some rules lack steps.
@@ -7138,7 +7147,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\blast_seq\x18\x02 \x01(\x04R\alastSeq\x12H\n" +
 	"\x0erun_violations\x18\x03 \x03(\v2!.spex.state.v1.RunViolationRecordR\rrunViolations\x127\n" +
 	"\tspecified\x18\x04 \x03(\v2\x19.spex.types.v1.TransitionR\tspecified\x12=\n" +
-	"\ferror_policy\x18\x05 \x01(\v2\x1a.spex.types.v1.ErrorPolicyR\verrorPolicy\"\xb0\x05\n" +
+	"\ferror_policy\x18\x05 \x01(\v2\x1a.spex.types.v1.ErrorPolicyR\verrorPolicy\"\xcf\x05\n" +
 	"\tRuleState\x12\x16\n" +
 	"\x06totals\x18\x01 \x01(\fR\x06totals\x129\n" +
 	"\tdeadlines\x18\x02 \x03(\v2\x1b.spex.state.v1.RuleDeadlineR\tdeadlines\x12\x1e\n" +
@@ -7160,7 +7169,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06unseen\x18. \x03(\v2\x1a.spex.state.v1.UnseenStepsR\x06unseen\x12)\n" +
 	"\x10listed_elsewhere\x18/ \x01(\x04R\x0flistedElsewhere\x12,\n" +
 	"\x12listed_as_adoption\x180 \x01(\bR\x10listedAsAdoption\x12(\n" +
-	"\x10listed_as_unseen\x181 \x01(\bR\x0elistedAsUnseen\";\n" +
+	"\x10listed_as_unseen\x181 \x01(\bR\x0elistedAsUnseen\x12\x1d\n" +
+	"\n" +
+	"listed_seq\x182 \x01(\x04R\tlistedSeq\";\n" +
 	"\vUnseenSteps\x12\x14\n" +
 	"\x05rules\x18\x01 \x01(\x04R\x05rules\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\"\n" +

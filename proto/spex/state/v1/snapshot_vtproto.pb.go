@@ -989,6 +989,13 @@ func (m *RuleState) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ListedSeq != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ListedSeq))
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0x90
+	}
 	if m.ListedAsUnseen {
 		i--
 		if m.ListedAsUnseen {
@@ -3836,6 +3843,9 @@ func (m *RuleState) SizeVT() (n int) {
 	}
 	if m.ListedAsUnseen {
 		n += 3
+	}
+	if m.ListedSeq != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.ListedSeq))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -7681,6 +7691,25 @@ func (m *RuleState) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.ListedAsUnseen = bool(v != 0)
+		case 50:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ListedSeq", wireType)
+			}
+			m.ListedSeq = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ListedSeq |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

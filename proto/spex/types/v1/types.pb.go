@@ -2455,7 +2455,8 @@ type Finding struct {
 	// With revised: no step was late, but the step was part of a purge; see Reading.deletion.
 	Purged bool `protobuf:"varint,724,opt,name=purged,proto3" json:"purged,omitempty"`
 	// For RULE_UNCHECKED, from feature level 13 on: where the list of deviations has this, if not under the rule. "adoption", "unseen" and
-	// "restored" are the kinds of those entries, and "possible" stands for a possible deviation.
+	// "restored" are the kinds of those entries, "possible" stands for a possible deviation, and "earlier" for an earlier finding that
+	// has named the same cause.
 	ListedAs      string `protobuf:"bytes,725,opt,name=listed_as,json=listedAs,proto3" json:"listed_as,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
