@@ -103,7 +103,7 @@ func (s *Shard) takeStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, re
 }
 
 // dateTypedStep gives a step that a person has typed (provenance.Typed) the time of its arrival as its event time. A step that happened
-// earlier, and still waits in an outbox or a queue, can then go before it. The time is never before that of the latest stored step, so
+// earlier, and still waits in an outbox or a queue, can then go before it. It is never dated before the latest stored step, so
 // typed steps keep their order whatever any clock shows. rec may be nil.
 //
 // A step stays without a time if its arrival does not tell when it happened: it has a position in a source, its instance is on an event

@@ -202,7 +202,7 @@ func (w *findingWithdrawal) stillCounts(version *SpecVersionState, t model.Trans
 // others, or the model is learned. So the methods below compare each new step with the steps that have opened such deadlines.
 
 // EndMetDeadlines ends the possible deviations of the deadlines and timeouts that a missing step has excused, and that the new step seq has
-// met in time. It also ends that of a timeout which the step has proved. The parameter before has what the instance's field Possible had
+// met in time. It also ends a possible timeout which the step has proved. The parameter before has what the instance's field Possible had
 // before that step. The caller must store rec.
 func (j *Judge) EndMetDeadlines(rec *InstanceRecord, version *SpecVersionState, seq uint64, before *statev1.Possibilities) {
 	if !before.GetExcused() || j.Entry.Level < feature.MetAfterAll || rec.Live.History.At(seq).Kind == StepSetAside {
@@ -394,7 +394,8 @@ func (r *reingestWithdrawal) withdrawRules(seq uint64) {
 		}
 		silent := false
 		if f.Kind == rules.Unchecked {
-			silent = !r.hasWholeHistory() || slices.ContainsFunc(r.unchecked, func(earlier *typesv1.Finding) bool { return rules.Repeats(f, earlier) })
+			isRepeated := func(earlier *typesv1.Finding) bool { return rules.Repeats(f, earlier) }
+			silent = !r.hasWholeHistory() || slices.ContainsFunc(r.unchecked, isRepeated)
 			if !silent {
 				r.unchecked = append(r.unchecked, f)
 			}

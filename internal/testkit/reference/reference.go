@@ -48,7 +48,7 @@ type Step struct {
 	Malformed bool
 
 	Time, Arrived time.Duration
-	// Untimed is set if the step has no event time. Its Time is then that of its arrival.
+	// Untimed is set if the step has no event time. Time then says when it arrived.
 	Untimed bool
 	// Tolerance is how far its clock may be behind.
 	Tolerance time.Duration

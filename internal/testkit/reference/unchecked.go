@@ -73,7 +73,7 @@ func (l Life) Overturned(chosen func(hole Step) bool) (broken Fault, found bool)
 	return broken, found
 }
 
-// A guessedPlace is a point of the search in Overturned. The steps before next are taken, and balance is that of the last step.
+// A guessedPlace is a point of the search in Overturned. The steps before next are taken, and the last one has left balance.
 type guessedPlace struct {
 	next, guesses, balance int
 	instance               Instance

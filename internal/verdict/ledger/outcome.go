@@ -81,7 +81,7 @@ const (
 	AlreadyBegun
 	// Unmatched is for a record that no entry of its mapping matches.
 	Unmatched
-	// Adopted counts the instances that were adopted, from feature.ListedOnce on. Its time is that of the last adoption by a state alone,
+	// Adopted counts the instances that were adopted, from feature.ListedOnce on. It is dated by the last adoption by a state alone,
 	// as in a snapshot. It is in no reporter's totals.
 	Adopted
 )

@@ -127,7 +127,7 @@ func (l Ledger) ChartPossible(k Key, id string, at, n int64) {
 }
 
 // PossibleCourse returns the histogram of the instances of a possible deviation, by when they were counted. Those that were counted
-// without a histogram, below feature.PossibleValues, have the time of their example, or else that of the first instance.
+// without a histogram, below feature.PossibleValues, are dated by their example, or else by the first instance.
 func (e *Entry) PossibleCourse() Course {
 	course, lacking := e.Course, int64(e.Count-e.Withdrawn)
 	for _, p := range course.periods() {

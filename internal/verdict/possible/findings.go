@@ -24,7 +24,7 @@ func FindingAt(d *Deviation, seq uint64) *typesv1.Finding {
 	return nil
 }
 
-// WithFindingOf returns a copy of a possible deviation that keeps no finding but that of the step seq.
+// WithFindingOf returns a copy of a possible deviation that keeps only the finding for the step seq.
 func WithFindingOf(d *Deviation, seq uint64) *Deviation {
 	if f := FindingAt(d, seq); f != nil {
 		return withFindings(d, []*typesv1.Finding{f})
@@ -54,7 +54,7 @@ func FoundBy(d *Deviation, version uint64) *Deviation {
 }
 
 // mergeFindings returns the findings that two possible deviations have for the steps seqs, within maxFindingBytes. If both have one for a
-// step, it takes that of added.
+// step, the finding in added is taken.
 func mergeFindings(old, added *Deviation, seqs []uint64) (list []*typesv1.Finding) {
 	size := 0
 	for _, seq := range seqs {

@@ -19,7 +19,7 @@ const (
 )
 
 // Typed is the process of the steps that a person reports with a command as they happen. All such commands count as one process, since
-// one clock dates their steps: that of the shard, from feature.TypedSteps on.
+// the shard's clock dates all their steps, from feature.TypedSteps on.
 const Typed = "__typed__"
 
 // separator stands between the fields of a Stamp.

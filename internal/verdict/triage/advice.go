@@ -73,7 +73,7 @@ type guide struct {
 	task, group string
 	// marks has the states that a user may give the blind spot. A kind without any ends by itself, or says that the list is not complete.
 	marks []string
-	// title says what was not checked. {rule}, {source} and {reporter} stand for these names, and {error} for that of a refusal.
+	// title says what was not checked. {rule}, {source} and {reporter} stand for these names, and {error} for why steps were refused.
 	title string
 	// clause sums up all blind spots of the kind in the headline of a list. blindSpotClauses says what the words in braces stand for.
 	clause string
@@ -411,7 +411,7 @@ func guideOf(b *spexv1.BlindSpot) guide {
 	return specialGuide(b.Kind, b.Reason)
 }
 
-// specialGuide returns the guide for a special case of a kind, or that of the kind itself if the case has none.
+// specialGuide returns the guide for a special case of a kind, or the kind's own guide if the case has none.
 func specialGuide(kind, special string) guide {
 	g, exists := guides[kind+" "+special]
 	if !exists {

@@ -85,7 +85,7 @@ func firstCase(e *ledger.Entry) int64 {
 }
 
 // addFirstTime makes sum.FirstTime the earlier one of sum and part. isFirst is set if sum has no cases yet. The time of a sum is unknown
-// if that of any part is.
+// if any part has no first time.
 func addFirstTime(sum, part *spexv1.BlindSpot, isFirst bool) {
 	if isFirst || nanos(part.FirstTime) < nanos(sum.FirstTime) {
 		sum.FirstTime = part.FirstTime

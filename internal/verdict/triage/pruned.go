@@ -44,7 +44,8 @@ func (f ListInput) pruningLossOf(b *spexv1.BlindSpot) pruningLoss {
 	for _, v := range s.Versions {
 		retention := v.Definition.GetPruneTimeout().AsDuration()
 		mayHavePruned := retention > 0 && v.Applied.Add(retention).Before(time.Unix(0, last))
-		if instances > 0 && mayHavePruned && (b.Kind == RuleUnchecked || v.allowsStepsAfterPruning()) {
+		mayExplain := b.Kind == RuleUnchecked || v.allowsStepsAfterPruning()
+		if instances > 0 && mayHavePruned && mayExplain {
 			return pruningLoss{instances, retention}
 		}
 	}

@@ -91,7 +91,9 @@ func UnsettledPart(spec, rule, listedAs string, first, repeats uint64) *spexv1.B
 }
 
 // unsettledUnchecked returns the findings of a rule that the list for req leaves out of the blind spot of a kind.
-func (f ListInput) unsettledUnchecked(req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked, kind, spec, rule string) (u unsettledFindings) {
+func (f ListInput) unsettledUnchecked(
+	req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked, kind, spec, rule string,
+) (u unsettledFindings) {
 	if awaits(req, checked, spec) {
 		return u
 	}

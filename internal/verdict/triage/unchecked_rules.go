@@ -83,8 +83,9 @@ func (f ListInput) uncheckedRules(req *spexv1.ListDeviationsRequest, checked []*
 			continue
 		}
 		if !isListed(part.Spec, part.Rule) && rules.UncheckedUnderRule(RuleCounts(f.Rules, part.Spec, part.Rule)) == 0 {
-			text := fmt.Sprintf("Rule %q is unchecked for instances that were migrated.", part.Rule)
-			list = append(list, &spexv1.BlindSpot{Kind: RuleUnchecked, Spec: part.Spec, Rule: part.Rule, Where: whereUnchecked(part.Rule), Text: text})
+			b := &spexv1.BlindSpot{Kind: RuleUnchecked, Spec: part.Spec, Rule: part.Rule, Where: whereUnchecked(part.Rule)}
+			b.Text = fmt.Sprintf("Rule %q is unchecked for instances that were migrated.", part.Rule)
+			list = append(list, b)
 		}
 	}
 	return list
@@ -103,7 +104,8 @@ func (f ListInput) uncheckedRule(info *spexv1.RuleInfo, young unsettledFindings)
 		return b
 	}
 	b.Total = evaluations(all)
-	b.Text = fmt.Sprintf("Rule %q is unchecked for %s: %d of %s.", name, percent(b.Count, b.Total), b.Count, wording.Count(b.Total, "evaluation"))
+	share, total := percent(b.Count, b.Total), wording.Count(b.Total, "evaluation")
+	b.Text = fmt.Sprintf("Rule %q is unchecked for %s: %d of %s.", name, share, b.Count, total)
 	parts := slices.DeleteFunc(f.partsOf(RuleUnchecked, spec), func(part *spexv1.BlindSpot) bool { return part.Rule != name })
 	addCases(b, parts, f.Specs[spec].decision(ruleSpotID(spec, name)).GetTime(), young)
 	if countsTellLastTime(all, parts, young) {

@@ -67,13 +67,13 @@ func (f ListInput) unknownPastSpots(spec string, req *spexv1.ListDeviationsReque
 		if inDoubt := f.uncheckedCountOf(b).instances; inDoubt > 0 { // an instance is a case again whenever its rule changes
 			b.Count = min(b.Count, inDoubt)
 		}
+		text := "Spex lacks earlier steps of %s, and can check %s only against the others."
 		if kind == Adoption {
 			adopted, _ := f.adoptionsOf(spec)
 			b.Count = max(b.Count, adopted)
-			b.Text = fmt.Sprintf("Spex has adopted %s, and can check %s only against the steps since then.", wording.Count(b.Count, "instance"), open)
-		} else {
-			b.Text = fmt.Sprintf("Spex lacks earlier steps of %s, and can check %s only against the others.", wording.Count(b.Count, "instance"), open)
+			text = "Spex has adopted %s, and can check %s only against the steps since then."
 		}
+		b.Text = fmt.Sprintf(text, wording.Count(b.Count, "instance"), open)
 		list = append(list, b)
 	}
 	return list
@@ -110,8 +110,8 @@ func (f ListInput) judgeUnknownPast(d *spexv1.DeviationInfo, b *spexv1.BlindSpot
 	s.Judge(d, nil, now)
 }
 
-// knownMarkOfAllRules returns the mark of one of the rules that the past has left open in b, if the blind spots of all these rules are known.
-// Otherwise it returns nil.
+// knownMarkOfAllRules returns the mark of one of the rules that the past has left open in b, if the blind spots of all these rules are
+// known. Otherwise it returns nil.
 func (f ListInput) knownMarkOfAllRules(b *spexv1.BlindSpot, now time.Time) (mark *statev1.Decision) {
 	for _, rule := range slices.Sorted(maps.Keys(f.unknownPastOf(b.Kind, b.Spec).instances)) {
 		mark = f.Specs[b.Spec].decision(ruleSpotID(b.Spec, rule))
@@ -124,7 +124,9 @@ func (f ListInput) knownMarkOfAllRules(b *spexv1.BlindSpot, now time.Time) (mark
 
 // listsElsewhere reports whether something still stands for the findings of a rule that are not under its own blind spot: an instance whose
 // past is unknown, or one of spots that has not ended.
-func (f ListInput) listsElsewhere(spec, rule string, spots []*spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) bool {
+func (f ListInput) listsElsewhere(
+	spec, rule string, spots []*spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked,
+) bool {
 	for _, kind := range []string{Adoption, Unseen, Restored} {
 		if f.uncheckedCountOf(&spexv1.BlindSpot{Kind: kind, Spec: spec}).instances > 0 {
 			return true
