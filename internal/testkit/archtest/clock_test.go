@@ -32,6 +32,7 @@ var machineClock = map[string]string{
 	"cluster/internal/placer/report.go Plan":          "a stopwatch for the pause after a failed transfer",
 	"cluster/timers/timers.go ProposeDue":             "a stopwatch for the pause between two batches of prunes",
 	"cluster/trouble.go Trouble":                      "a stopwatch for groups without a leader",
+	"cluster/catalog_lease.go AwaitFirst":             "a stopwatch for the wait after a start",
 	"internal/node/diskstate/checkpoint.go AwaitRoom": "a stopwatch for a metric",
 	"transport/rpc/raft_beats.go add":                 "aligns wake-ups, which needs no exact clock",
 	"transport/rpc/api.go withDefaults":               "a stopwatch for metrics",
