@@ -15,14 +15,14 @@ func TestABackfillFindsWhatWasForgotten(t *testing.T) {
 	s.write("bill.yaml", billSpec+closedSoon)
 	s.says("spec apply bill.yaml", 0)
 	s.bills("", everyBill, "a charge 50 1", "b charge 5 2")
-	s.says("ingest m.yaml --more-follows --fail-on-deviation", 0, "spex ingest release bills", `Not checked yet: the source "bills" is behind`)
+	s.says("ingest m.yaml --more-follows --fail-on-deviation", 0, "spex ingest release bills", `source "bills" is behind`)
 	s.says("deviations --fail-on-unchecked", 1, "No deviations", "a source not read yet")
 	s.says("deviations --summary -o json", 0, `"kind": "source_behind"`, `"source": "bills"`)
 
 	s.bills("", everyBill, "b close 0 3000", "c charge 1 3001")
 	s.sh.stdin += "{}\n"
 	s.says("ingest m.yaml --more-follows --fail-on-deviation", 0)
-	s.says("deviations", 0, `The source "bills" has skipped 1 record`)
+	s.says("deviations", 0, `source "bills" skipped records`, "1 record")
 	s.says("ingest release bill", 1, `nothing in the namespace "default" waits for the source "bill"`)
 	s.says("ingest release bills", 0, "no longer wait for bills")
 	s.says("deviations --fail-on-deviation", 1, `rule "soon" is overdue`, "2 instances overdue now", "!is behind")
