@@ -54,8 +54,8 @@ type young struct {
 	restored   map[ledger.Key]*spexv1.DeviationInfo
 }
 
-// settle adds to a response until when findings have settled, and how many have not. entries are those of the shard's ledger, and before
-// is the id of the last report before the response was begun.
+// settle adds to a response until when findings have settled, and how many have not. entries holds the shard's counted findings, and
+// before is the id of the last report before the response was begun.
 func (r reader) settle(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse, entries []*ledger.Entry, now time.Time, before uint64) {
 	y := young{
 		shard: r.shard, req: r.req, before: before, after: r.shard.LastReport(), until: map[string]int64{}, oldest: now.UnixNano(),

@@ -28,8 +28,8 @@ func PossibleDeviations(spots []*spexv1.BlindSpot) []*spexv1.BlindSpot {
 
 // PossibleParts converts a shard's ledger entries of the kind ledger.Possible to parts of blind spots. In each part, Total is the number of
 // instances counted, Count the number withdrawn, and Instances the number counted after settled(spec), a time in Unix nanoseconds. If there
-// are more than most entries, the rarest are left out, and a part of the kind Truncated says so. periods are those of the
-// histogram. explain returns the sentence for an example, or "".
+// are more than most entries, the rarest are left out, and a part of the kind Truncated says so. periods says how each part's
+// histogram divides time. explain returns the sentence for an example, or "".
 func PossibleParts(
 	entries []*ledger.Entry, settled func(spec string) int64, most int, periods *spexv1.Periods, explain func(*statev1.ReportRecord) string,
 ) (parts []*spexv1.BlindSpot) {
