@@ -51,19 +51,21 @@ func (s *reader) connect(ctx context.Context, replication bool) (*pgconn.PgConn,
 		c.RuntimeParams["idle_session_timeout"] = "0" // it waits while a dry run reads the rows
 	}
 	c.DialFunc = s.lines.dialer(c.DialFunc)
-	var input *sieve // that of the last attempt
+	inputs := map[*pgproto3.Frontend]*sieve{} // each attempt has one
 	c.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
-		input = newSieve(r)
-		return pgproto3.NewFrontend(input, w)
+		input := newSieve(r)
+		frontend := pgproto3.NewFrontend(input, w)
+		inputs[frontend] = input
+		return frontend
 	}
-	conn, err := pgconn.ConnectConfig(ctx, c)
+	conn, err := Connect(ctx, c)
 	if codeOf(err) == codeUnsupported { // the server cannot convert MULE_INTERNAL to UTF-8
 		c.RuntimeParams["client_encoding"] = "SQL_ASCII"
-		conn, err = pgconn.ConnectConfig(ctx, c)
+		conn, err = Connect(ctx, c)
 	}
 	code := codeOf(err)
 	if err != nil { // pgx gives each attempt a line
-		text := strings.ReplaceAll(err.Error(), "\n\t", " ")
+		text := strings.NewReplacer("\n\t", " ", "\n", "; ").Replace(err.Error())
 		if refusal, ok := errors.AsType[*pgconn.PgError](err); ok { // it may follow an attempt with TLS that the server lacks
 			text = refusal.Message + " (" + text + ")"
 		}
@@ -84,7 +86,7 @@ func (s *reader) connect(ctx context.Context, replication bool) (*pgconn.PgConn,
 	case err != nil:
 		return nil, err
 	}
-	conn.CustomData()[sieveKey] = input
+	conn.CustomData()[sieveKey] = inputs[conn.Frontend()]
 	if err := s.prepareSession(ctx, conn); err != nil {
 		hangUp(conn)
 		return nil, fmt.Errorf("prepare the session: %w", err)

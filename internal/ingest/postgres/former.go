@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"slices"
 	"strconv"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -26,25 +25,10 @@ where pg_is_in_recovery() and (select system_identifier::text from pg_control_sy
   and database = current_database() and plugin = 'pgoutput' and not temporary and not active
   and not coalesce((to_jsonb(s) -> 'synced')::bool, false) and (slot_name = $1 or starts_with(slot_name, $2)) order by 1`
 
-// hosts returns a connection string for each host of the mapping's, which also connects to a standby.
-func (s *reader) hosts() (all []*pgconn.Config) {
-	first := &pgconn.FallbackConfig{Host: s.url.Host, Port: s.url.Port, TLSConfig: s.url.TLSConfig}
-	for _, way := range append([]*pgconn.FallbackConfig{first}, s.url.Fallbacks...) {
-		if i := slices.IndexFunc(all, func(c *pgconn.Config) bool { return c.Host == way.Host && c.Port == way.Port }); i >= 0 {
-			all[i].Fallbacks = append(all[i].Fallbacks, way) // with or without TLS
-			continue
-		}
-		c := s.url.Copy()
-		c.Host, c.Port, c.TLSConfig, c.Fallbacks, c.ValidateConnect = way.Host, way.Port, way.TLSConfig, nil, nil
-		all = append(all, c)
-	}
-	return all
-}
-
 // visitLeftovers calls f with each leftover on the hosts of the connection string. primary is connected to the primary. It returns the
 // hosts that could not be asked.
 func (s *reader) visitLeftovers(ctx context.Context, primary *db, f func(host string, d *db, sl leftover) error) (silent []string, err error) {
-	hosts := s.hosts()
+	hosts := hostsOf(s.url)
 	if len(hosts) == 1 {
 		return nil, nil
 	}
@@ -52,6 +36,7 @@ func (s *reader) visitLeftovers(ctx context.Context, primary *db, f func(host st
 	own, unknown := queryRow[struct{ System string }](ctx, primary, "select system_identifier::text as system from pg_control_system()")
 	for _, c := range hosts {
 		host := net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port)))
+		c.ValidateConnect = nil // it refuses a standby
 		conn, err := pgconn.ConnectConfig(ctx, c)
 		if err != nil {
 			silent = append(silent, host)
@@ -93,7 +78,7 @@ func (s *session) watchStandbys(ctx context.Context) {
 
 // warnOfFailover is for a connection string with one address, behind which the former primary cannot be found.
 func (s *session) warnOfFailover(m *memo) {
-	if m.Run != "" && m.Timeline != s.timeline && len(s.hosts()) == 1 {
+	if m.Run != "" && m.Timeline != s.timeline && len(hostsOf(s.url)) == 1 {
 		s.Log.Warn("the database has a new timeline, as after a failover. If the former primary runs on as a standby, it still has the replication slot, "+
 			"which keeps all WAL there: drop it on that server", "fix", dropSlotSQL(s.Slot))
 	}

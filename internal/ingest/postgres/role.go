@@ -152,7 +152,7 @@ var tlsSetting = regexp.MustCompile(`(?:^|[?&\s])(sslmode=(?:disable|allow|prefe
 // urlFor returns the mapping's connection string with another user, such as NAME:PASSWORD.
 func (s *reader) urlFor(user, database string) string {
 	var hosts, parameters []string
-	for _, c := range s.hosts() {
+	for _, c := range hostsOf(s.url) {
 		port := strconv.Itoa(int(c.Port))
 		if strings.HasPrefix(c.Host, "/") {
 			parameters = []string{"host=" + url.PathEscape(c.Host), "port=" + port}

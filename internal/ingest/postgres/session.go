@@ -22,8 +22,10 @@ type session struct {
 	*reader
 	*setup
 	history
-	db   *db
-	sink source.Sink
+	db *db
+	// primary is the server of db. It is zero in a session that only looks at the database.
+	primary standing
+	sink    source.Sink
 	// run ends when the source is told to stop, and not in an outage.
 	run context.Context
 	// reading is set once records flow. Until then the status stays what it was.
@@ -78,6 +80,7 @@ func (s *session) read(ctx context.Context) error {
 	working, stop := context.WithCancelCause(ctx)
 	var beside sync.WaitGroup
 	beside.Go(func() { stop(s.tendMemo(working)) })
+	beside.Go(func() { stop(s.watchAddress(working)) })
 	beside.Go(func() { s.watchStandbys(working) })
 	stop(s.readSlot(working, conn, sl))
 	beside.Wait()

@@ -163,8 +163,9 @@ func (s *reader) attempt(ctx context.Context, sink source.Sink) error {
 	}
 	defer hangUp(conn)
 	d := &db{conn: conn}
+	var primary standing
 	if !s.ReadOnly {
-		if err := s.awaitTurn(ctx, d, sink); err != nil {
+		if primary, err = s.awaitTurn(ctx, d, sink); err != nil {
 			return err
 		}
 	}
@@ -178,7 +179,7 @@ func (s *reader) attempt(ctx context.Context, sink source.Sink) error {
 	}
 	s.inSession = true
 	s.doWithout(found)
-	ses := &session{reader: s, setup: found, db: d, sink: sink, run: ctx}
+	ses := &session{reader: s, setup: found, db: d, primary: primary, sink: sink, run: ctx}
 	// The session must end with this connection, even while it waits for Spex: the lock is
 	// gone, and a server that shuts down waits for those who still read its WAL.
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -193,25 +194,29 @@ func (s *reader) attempt(ctx context.Context, sink source.Sink) error {
 	return context.Cause(ctx)
 }
 
-// awaitTurn returns when this copy has the lock. It stands by only while the database passes the checks: a copy that stands
-// by is ready, and so a rolling update stops the one that works.
-func (s *reader) awaitTurn(ctx context.Context, d *db, sink source.Sink) error {
+// awaitTurn returns when this copy has the lock on the primary. It stands by only while the database passes the checks: a copy that
+// stands by is ready, and so a rolling update stops the one that works.
+func (s *reader) awaitTurn(ctx context.Context, d *db, sink source.Sink) (standing, error) {
 	var checked time.Time
 	for {
+		primary, err := d.checkPrimary(ctx)
+		if err != nil {
+			return standing{}, err
+		}
 		got, err := s.lock(ctx, d)
 		if err != nil {
-			return fmt.Errorf("take the lock of slot %s: %w", s.Slot, err)
+			return standing{}, fmt.Errorf("take the lock of slot %s: %w", s.Slot, err)
 		}
 		if got {
-			return nil
+			return primary, nil
 		}
 		if time.Since(checked) >= s.recheck {
 			if err := s.showMapping(ctx, d); err != nil {
-				return err
+				return standing{}, err
 			}
 			// Free slots do not count yet: the other copy may hold two for a moment.
 			if _, err := s.check(ctx, d, false); err != nil {
-				return err
+				return standing{}, err
 			}
 			checked, s.stoodBy = time.Now(), true
 		}
@@ -220,7 +225,7 @@ func (s *reader) awaitTurn(ctx context.Context, d *db, sink source.Sink) error {
 		}
 		s.report(sink, source.Status{Standby: true})
 		if err := signal.Sleep(ctx, s.poll); err != nil {
-			return err
+			return standing{}, err
 		}
 	}
 }

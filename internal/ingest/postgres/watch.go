@@ -17,6 +17,7 @@ func (s *session) watch(ctx context.Context) error {
 	checked, warning := time.Now(), diskWarning{next: s.warnAt}
 	var next goal
 	var held hindrance
+	var demoted demotion
 	for {
 		if err := signal.Sleep(ctx, s.poll); err != nil {
 			return err
@@ -43,10 +44,15 @@ func (s *session) watch(ctx context.Context) error {
 		if err := held.look(ctx, s, slots, &status); err != nil {
 			return err
 		}
+		if err := demoted.look(ctx, s, &status); err != nil {
+			return err
+		}
 		if !s.reading.Load() {
 			continue
 		}
-		if s.report(s.sink, status); status.LagUnit != "" && slots[0].Name == s.Slot { // it has another name until the existing rows are stored
+		s.report(s.sink, status)
+		hasRows := status.LagUnit != "" && slots[0].Name == s.Slot // it has another name until the existing rows are stored
+		if hasRows && demoted.polls == 0 {
 			next.chase(s.sink, slots[0], asked)
 		}
 		if time.Since(checked) >= s.recheck && !s.ReadOnly {

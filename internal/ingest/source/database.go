@@ -1,6 +1,14 @@
 package source
 
-import "github.com/cespare/xxhash/v2"
+import (
+	"errors"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// ErrReadOnly is the outage of a source whose server takes no writes. Such a server may answer for ever, and never get another change.
+var ErrReadOnly = errors.New("the database server is read-only, and Spex needs the primary: it connects again until it finds that. " +
+	"If no switchover is under way, let the connection string lead to the primary, and not to a proxy that sends reads to a replica")
 
 // DatabaseOf returns the checksum for Record.Database, which is not 0. server identifies the server that has the database with this
 // name. Spex stores the result, so it must not change between releases.
