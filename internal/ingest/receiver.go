@@ -55,6 +55,9 @@ type receiver struct{ sink }
 // Reaches implements source.Receiver.
 func (p receiver) Reaches() bool { return !p.mark.failing.Load() }
 
+// WaitsForSpex implements source.Receiver.
+func (p receiver) WaitsForSpex() bool { return p.Counts().WaitsFor != "" }
+
 // Missing implements source.Receiver.
 func (p receiver) Missing(ctx context.Context, steps []*spexv1.TransitionRequest) error {
 	return p.ready.markMissing(ctx, steps)

@@ -43,7 +43,7 @@ func (s *session) backlog(ctx context.Context, after int64) (backlog, error) {
 	if b.first != 0 {
 		b.since = earliest(b.since, timeOf(columns[2]))
 	}
-	return b, nil
+	return b, s.checkServer(b.own.server)
 }
 
 // HasWaitingRows reports whether committed rows wait for a relay.

@@ -13,7 +13,9 @@ type gauge struct {
 	session *session
 	trail   *trail
 	waiting *waitingRoom
+	remover *remover
 	writers openWriters
+	stall   stall
 }
 
 // measure moves the watermark, and returns the status. It fails with errOvertaken while Spex may not know what the table has lost.
@@ -22,21 +24,34 @@ func (g *gauge) measure(ctx context.Context) (source.Status, error) {
 	floor, _, adopting := g.waiting.below()
 	fresh, err := g.writers.backlog(ctx, g.session, floor)
 	all := fresh
-	if err == nil && floor > 0 {
+	if err == nil && (floor > 0 || fresh.first != 0) { // fresh may have rows that are not committed
 		all, err = g.session.backlog(ctx, 0)
 	}
 	if err != nil {
 		return source.Status{}, err
 	}
-	if round == 0 || fresh.own.round < round || fresh.own.server != server {
-		return source.Status{}, errOvertaken
-	}
-	g.tell(fresh.since, all.since, adopting)
 	status := source.Status{Lag: all.rows(), LagUnit: source.Records}
 	if all.behindRefused {
 		status.Unread = "Refused rows stay in the table until you send them again or delete them: see 'spex outbox refused'"
 	}
+	overtaken := round == 0 || fresh.own.round < round || fresh.own.server != server
+	g.noteProgress(sighting{first: all.first, overtaken: overtaken})
+	if overtaken {
+		return status, errOvertaken
+	}
+	g.tell(fresh.since, all.since, adopting)
 	return status, nil
+}
+
+// noteProgress keeps the stall up to date. When one begins, the relay connects again, since its address may lead elsewhere by now.
+func (g *gauge) noteProgress(seen sighting) {
+	if g.waiting.isOccupied() {
+		seen.pages = g.remover.removed.Load()
+	}
+	begins := g.stall.look(time.Now(), seen)
+	if begins && !g.trail.sink.WaitsForSpex() {
+		g.session.close()
+	}
 }
 
 // tell takes the times of the first row above the floor, of the first of all rows, and of the first that waits to adopt. The rows below

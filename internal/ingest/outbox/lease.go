@@ -29,11 +29,20 @@ type lease struct {
 	held atomic.Bool
 	// taken is set once this copy has held it.
 	taken bool
+	// primary has the dialect.server that takes the writes of the lease. Any goroutine may read it.
+	primary atomic.Value
 }
 
-// renew takes or keeps the lease, unless another copy has it.
-func (l *lease) renew(ctx context.Context) error {
-	own, err := l.claim(ctx)
+// follower returns a session that works only on the server of the lease.
+func (l *lease) follower() *session {
+	s := l.session.Table.session()
+	s.primary = &l.primary
+	return s
+}
+
+// renew takes the lease, unless another copy has it. With keep, it also prolongs the lease that this copy has.
+func (l *lease) renew(ctx context.Context, keep bool) error {
+	own, err := l.claim(ctx, keep)
 	l.held.Store(err == nil && own.holder == l.holder)
 	l.taken = l.taken || l.held.Load()
 	if own.holder != l.holder && own.destination != "" && own.destination != l.destination.String() {
@@ -54,10 +63,10 @@ func (l *lease) checkNamespace(own label) error {
 }
 
 // claim returns what the row says after an attempt to take it. A copy that is cut off from Spex lets its lease run out.
-func (l *lease) claim(ctx context.Context) (label, error) {
+func (l *lease) claim(ctx context.Context, keep bool) (label, error) {
 	s := l.session
 	me := s.literal(l.holder)
-	own, found, err := s.label(ctx)
+	own, found, err := l.read(ctx)
 	if err == nil {
 		err = l.checkNamespace(own)
 	}
@@ -65,7 +74,7 @@ func (l *lease) claim(ctx context.Context) (label, error) {
 	case err != nil:
 	case !found:
 		_, err = s.run(ctx, "insert into %s (n, id, step) values (%d, %s, %s) %s", s.quoted, ownRow, me, s.literal(ownText), s.unlessThere)
-	case l.sink.Reaches():
+	case l.sink.Reaches() && (keep || own.holder != l.holder):
 		age := fmt.Sprintf("abs(%s - %s)", s.micros(s.now), s.micros("created_at")) // a clock may go back
 		_, err = s.run(ctx, "update %s set id = %s, created_at = %s where n = %d and (id = %s or %s > %d)",
 			s.quoted, me, s.now, ownRow, me, age, leaseTime/time.Microsecond)
@@ -73,20 +82,52 @@ func (l *lease) claim(ctx context.Context) (label, error) {
 	if err != nil {
 		return label{}, err
 	}
-	own, found, err = s.label(ctx)
+	own, found, err = l.read(ctx)
 	if err == nil && !found {
 		err = errOwnRowHidden
 	}
 	return own, err
 }
 
-// label reads the relay's own row.
-func (s *session) label(ctx context.Context) (own label, found bool, err error) {
-	rows, err := s.run(ctx, "select id, step, %s from %s where n = %d", s.server, s.quoted, ownRow)
-	if err != nil || len(rows) == 0 {
+var errSplit = errors.New("one database server answers the reads and another takes the writes, and Spex needs the primary for both: " +
+	"let " + URLVariable + " lead to the primary, and not to a proxy that sends reads to a replica")
+
+// read returns the row, and makes sure that a new server is the one that gets the writes. A replica need not be read-only, but each
+// proxy sends a locking read to the primary.
+func (l *lease) read(ctx context.Context) (own label, found bool, err error) {
+	s := l.session
+	own, found, err = s.label(ctx)
+	if !found || own.server == l.primary.Load() {
+		return own, found, err
+	}
+	writer, err := s.run(ctx, "select %s from %s where n = %d for update", s.server, s.quoted, ownRow)
+	if err != nil {
 		return label{}, false, err
 	}
-	return labelOf(rows[0]), true, nil
+	if len(writer) > 0 && writer[0][0] != own.server {
+		s.close()
+		return label{}, false, errSplit
+	}
+	l.primary.Store(own.server)
+	return own, true, nil
+}
+
+// label reads the relay's own row. On a read-only server it fails, and the next statement connects again.
+func (s *session) label(ctx context.Context) (own label, found bool, err error) {
+	rows, err := s.run(ctx, "select own.id, own.step, %s, own.n, %s from (select 1 as one) as anyway left join %s as own on own.n = %d",
+		s.server, s.readOnly, s.quoted, ownRow)
+	if err != nil {
+		return label{}, false, err
+	}
+	own, found = labelOf(rows[0]), rows[0][3] != ""
+	if isReadOnly := rows[0][4] == "1"; isReadOnly {
+		s.close()
+		return label{}, false, source.ErrReadOnly
+	}
+	if err := s.checkServer(own.server); err != nil || !found {
+		return label{}, false, err
+	}
+	return own, true, nil
 }
 
 // release lets another copy take over at once. If that fails, the lease ends by itself.

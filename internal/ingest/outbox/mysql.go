@@ -40,6 +40,8 @@ var mySQL = dialect{
 
 	server:       mysqlServer,
 	installation: mysqlServer,
+	// MariaDB 12 has words for the values of read_only.
+	readOnly: "(concat(@@read_only) not in ('0', 'OFF') or @@innodb_read_only)",
 
 	findWriters: func(string) string { return "set transaction isolation level read uncommitted" },
 }

@@ -38,6 +38,7 @@ END $$;
 
 	server:       postgresMicros("pg_postmaster_start_time()"),
 	installation: "(select system_identifier from pg_control_system())",
+	readOnly:     "(" + postgres.TakesWritesSQL + " = 'no')::int",
 
 	findWriters: func(table string) string {
 		return fmt.Sprintf(`select %s, l.virtualtransaction from pg_database d
@@ -68,7 +69,7 @@ func postgresTable(url string) (Table, error) {
 	config.RuntimeParams["client_encoding"] = "UTF8"
 	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "spex_ingest")
 	connect := func(ctx context.Context) (connection, error) {
-		conn, err := pgconn.ConnectConfig(ctx, config.Copy())
+		conn, err := postgres.Connect(ctx, config.Copy())
 		if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && refusesParameter(refusal) {
 			return nil, mistake{refusal, correctParameter}
 		}

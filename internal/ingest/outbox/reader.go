@@ -3,7 +3,6 @@ package outbox
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math"
 	"time"
 
@@ -81,9 +80,6 @@ func (r *reader) follow(ctx context.Context) error {
 		}
 		if err != nil {
 			r.forgetWaiting()
-		}
-		if errors.Is(err, errOvertaken) || errors.Is(err, source.ErrSuperseded) {
-			err = nil
 		}
 		r.health.note(&r.health.reading, err)
 		if err := signal.Sleep(ctx, max(pause, pollEvery)); err != nil {

@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 )
 
 // A session connects when it has to, and again after each failure. It is for one goroutine at a time.
@@ -11,6 +12,8 @@ type session struct {
 	conn connection
 	// connections grows with each connect. If it is the same after two statements, they have run on one connection.
 	connections uint64
+	// primary has the dialect.server on which the lease is held. It is nil for a session that need not follow the lease.
+	primary *atomic.Value
 }
 
 func (t Table) session() *session { return &session{Table: t} }
@@ -46,6 +49,15 @@ func (s *session) attempt(ctx context.Context, statement string) ([][]string, er
 		return nil, fmt.Errorf("the table %s: %w", s.name, err)
 	}
 	return rows, nil
+}
+
+// checkServer takes the dialect.server that has answered. If the lease is on another one, the next statement connects again.
+func (s *session) checkServer(server string) error {
+	if s.primary == nil || s.primary.Load() == server {
+		return nil
+	}
+	s.close()
+	return errOvertaken
 }
 
 func (s *session) close() {

@@ -28,6 +28,8 @@ type dialect struct {
 	now    string
 	// server is an expression that changes with a failover, and installation one that differs between unrelated servers.
 	server, installation string
+	// readOnly is an expression that is 1 if the server takes no writes of services, whatever the relay's own user may do.
+	readOnly string
 	// unlessThere ends an insert that does nothing if its key exists.
 	unlessThere string
 	// deleteRows begins a deletion from the table o. byKey, behind a table, keeps a change away from the rows of open transactions.

@@ -116,6 +116,13 @@ func (r *waitingRoom) clear() {
 	r.floor, r.unswept, r.swept = 0, waiters{}, waiters{}
 }
 
+// isOccupied reports whether any row waits.
+func (r *waitingRoom) isOccupied() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.young.isEmpty() || r.floor > 0
+}
+
 // below returns the floor, and the times of waiters for the rows up to it.
 func (r *waitingRoom) below() (floor, oldest, adopting int64) {
 	r.mu.Lock()

@@ -55,6 +55,8 @@ type Receiver interface {
 	Sink
 	// Reaches reports at once whether Spex takes the requests of this copy.
 	Reaches() bool
+	// WaitsForSpex reports at once whether steps cannot be stored. The sink itself says why.
+	WaitsForSpex() bool
 	// Missing takes what can be read of malformed steps. It returns when Spex has marked their instances.
 	Missing(ctx context.Context, steps []*spexv1.TransitionRequest) error
 	// Resume says that the source has kept the name of another Destination, or none. It returns when Spex knows of the gap, if
