@@ -111,9 +111,56 @@ const (
 	atStart = -2
 )
 
-// offsets returns for each partition the first offset at or after a time in Unix milliseconds, or
-// -1 if there is none. Open transactions are before the end, so their records count as unread.
-func (c *cluster) offsets(ctx context.Context, times map[partitionID]int64) (map[partitionID]int64, error) {
+// A span is the offsets that the log of a partition has: from start, and before end. Open transactions are before the end, so their
+// records count as unread.
+type span struct {
+	start, end int64
+	// first is the first offset at or after some time, or else the end.
+	first int64
+	// epoch is that of the partition's leader, or -1.
+	epoch int32
+}
+
+// spans returns the spans of some partitions, each for a time in Unix milliseconds, or for atStart.
+func (c *cluster) spans(ctx context.Context, times map[partitionID]int64) (map[partitionID]span, error) {
+	from, since, to := map[partitionID]int64{}, map[partitionID]int64{}, map[partitionID]int64{}
+	for id, at := range times {
+		from[id], to[id] = atStart, atEnd
+		if at != atStart {
+			since[id] = at
+		}
+	}
+	starts, err := c.offsets(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	firsts, err := c.offsets(ctx, since)
+	if err != nil {
+		return nil, err
+	}
+	ends, err := c.offsets(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	spans := map[partitionID]span{}
+	for id := range times {
+		s := span{start: starts[id].Offset, first: starts[id].Offset, end: ends[id].Offset, epoch: ends[id].Epoch}
+		if first, asked := firsts[id]; asked {
+			s.first = first.Offset
+		}
+		if s.first < 0 {
+			s.first = s.end
+		}
+		spans[id] = s
+	}
+	return spans, nil
+}
+
+// offsets returns for each partition the first offset at or after a time in Unix milliseconds, or -1 if there is none.
+func (c *cluster) offsets(ctx context.Context, times map[partitionID]int64) (map[partitionID]kgo.EpochOffset, error) {
+	if len(times) == 0 {
+		return nil, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	byTopic := map[string][]kmsg.ListOffsetsRequestTopicPartition{}
@@ -130,14 +177,17 @@ func (c *cluster) offsets(ctx context.Context, times map[partitionID]int64) (map
 	if err != nil {
 		return nil, fmt.Errorf("ask Kafka for offsets: %w", err)
 	}
-	offsets := map[partitionID]int64{}
+	offsets := map[partitionID]kgo.EpochOffset{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 				return nil, fmt.Errorf("topic %s, partition %d: %w", t.Topic, p.Partition, err)
 			}
-			offsets[partitionID{t.Topic, p.Partition}] = p.Offset
+			offsets[partitionID{t.Topic, p.Partition}] = kgo.EpochOffset{Epoch: p.LeaderEpoch, Offset: p.Offset}
 		}
+	}
+	if len(offsets) < len(times) {
+		return nil, errors.New("ask Kafka for offsets: the response lacks a partition")
 	}
 	return offsets, nil
 }

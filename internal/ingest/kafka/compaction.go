@@ -93,11 +93,7 @@ func (s *survivors) first(key []byte) bool {
 func (s *session) crossHole(ctx context.Context, p *partition, from int64, r *kgo.Record, fetched *kgo.FetchPartition) error {
 	compacted, known := s.cluster.policies.of(r.Topic)
 	switch {
-	case fetched.LogStartOffset > from: // retention, whose gap is counted
-		if !compacted {
-			return nil
-		}
-	case known && !compacted && r.Attrs.IsTransactional(): // an aborted transaction
+	case known && !compacted && (r.Attrs.IsTransactional() || fetched.LogStartOffset > from): // an aborted transaction
 		return nil
 	case p.Compacted < fetched.HighWatermark:
 		leader, _, err := s.client.PartitionLeader(r.Topic, r.Partition)

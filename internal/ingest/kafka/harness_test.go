@@ -158,6 +158,10 @@ type consumer struct {
 	room   chan struct{}
 	limit  int
 	marked func()
+	// awayAfter, unless 0, is the number of records after whose mark Spex goes away.
+	awayAfter int
+	// deaf is set while Spex takes steps, and hears of no gap.
+	deaf bool
 	// refuse, if set, is the error for a bad record.
 	refuse error
 }
@@ -250,6 +254,9 @@ func (c *consumer) Mark(stored func()) {
 	if c.marked = stored; c.room == nil {
 		c.marked = nil
 		stored()
+		if c.awayAfter > 0 && len(c.records) >= c.awayAfter {
+			c.room = make(chan struct{})
+		}
 	}
 }
 
@@ -257,7 +264,7 @@ func (c *consumer) Mark(stored func()) {
 func (c *consumer) Flush(context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.room != nil {
+	if c.room != nil || c.deaf {
 		return context.DeadlineExceeded
 	}
 	return nil

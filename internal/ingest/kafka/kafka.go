@@ -15,6 +15,9 @@
 // After compaction, the first record of each key adopts its instance also with unknown: skip, as the
 // row of a later snapshot does, and a tombstone counts as the delete if the partition has one table.
 //
+// A commit has the leader epoch of its last record, by which a later run finds where the log was truncated (KIP-320). That does not
+// cover records that were stored and never committed, nor a commit without an epoch if the log has grown past it again.
+//
 // While Spex is away, a copy stops fetching, and holds one response of about 2 MiB from each broker.
 package kafka
 
@@ -187,6 +190,12 @@ func (h *health) hasWorked() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.worked
+}
+
+func (h *health) gaps() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.status.Gaps
 }
 
 // gap logs and counts a loss of records.

@@ -209,12 +209,13 @@ func TestLostEndIsAGap(t *testing.T) {
 	c := consume(t, b.config())
 	b.awaitCommitted(3)
 	b.ControlKey(int16(kmsg.OffsetForLeaderEpoch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		b.KeepControl()
 		resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
 		resp.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{Topic: "jobs", Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: 2}}}}
 		return resp, nil, true
 	})
 	b.ShufflePartitionLeaders()
-	c.awaitOffsets(0, 1, 2, 2)
+	wantRisingPositions(t, c.awaitOffsets(0, 1, 2, 2))
 	c.awaitStatus(source.Status{Gaps: 1})
 	c.awaitLog("read_to=3 kept_to=2")
 }
@@ -243,18 +244,12 @@ func TestCommitsThatDoNotFitTheLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBroker(t, 1)
 			b.produce(jobs(0, 3)...)
-			req := kmsg.NewPtrOffsetCommitRequest()
-			req.Group = "spex-test"
-			req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "jobs", TopicID: b.TopicInfo("jobs").TopicID,
-				Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: commit.offset, LeaderEpoch: -1, Metadata: &commit.note}}}}
-			_, err := req.RequestWith(t.Context(), b.client())
-			must(t, err)
-			b.awaitCommitted(commit.offset)
+			b.commit(kgo.EpochOffset{Epoch: -1, Offset: commit.offset}, commit.note)
 			c := consume(t, b.config())
 			c.awaitOffsets(0, 1, 2)
 			c.awaitStatus(source.Status{Gaps: 1})
 			b.awaitCommitted(3)
-			if note := b.GroupInfo("spex-test").Commits["jobs"][0].Metadata; note != commitNote+topicID(req.Topics[0].TopicID) {
+			if note := b.GroupInfo("spex-test").Commits["jobs"][0].Metadata; note != commitNote+topicID(b.TopicInfo("jobs").TopicID) {
 				t.Errorf("the commit has the note %q", note)
 			}
 		})

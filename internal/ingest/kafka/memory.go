@@ -27,6 +27,10 @@ type memory struct {
 	Compacted int64 `json:"compacted,omitempty"`
 	// Upgraded is when the partition was taken over from a release up to 5a22e39, in Unix milliseconds.
 	Upgraded int64 `json:"upgraded,omitempty"`
+	// MarkerDue is set if the last record was of a transaction, so that the marker of its end has yet to be read.
+	MarkerDue bool `json:"marker_due,omitempty"`
+	// Reused has the offsets that the last truncation of the log has freed for other records.
+	Reused reuse `json:"reused,omitzero"`
 	// Pulse is how far the connector had come that writes the partition.
 	Pulse pulse `json:"pulse,omitzero"`
 }

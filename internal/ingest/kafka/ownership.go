@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,27 +26,38 @@ const destinationNote = "spex ingest of topic "
 // that late marks cannot move it.
 type partition struct {
 	stream, place string
-	// Records before next are in the sink, those before stored are in Spex, and those before
-	// committed are confirmed to Kafka. Each is -1 until it is known.
-	next, stored, committed atomic.Int64
-	// behind is set until the first fetch if the partition is read again for records that Spex may have lost.
-	behind atomic.Bool
-	// trail and survivors are those at next. Once the partition is fetched, they belong to the goroutine that polls.
+	// next is the offset before which the records are in the sink, or -1 until that is known. epoch is the leader epoch of the record
+	// before it, or -1. Once the partition is fetched, both belong to the goroutine that polls, as do trail and survivors.
+	next  int64
+	epoch int32
 	trail
 	survivors survivors
-	// kept is the memory at stored. The mutex of the ownership guards it.
-	kept memory
+	// stored is how far the records are in Spex, and committed how far that is confirmed to Kafka. The mutex of the ownership guards them.
+	stored    progress
+	committed kgo.EpochOffset
+}
+
+// unknown is the place of a partition that has no commit and has had no record.
+var unknown = kgo.EpochOffset{Epoch: -1, Offset: -1}
+
+// A beginning is where a partition is read from whose commit is missing or does not count.
+type beginning struct {
+	// at is a time for cluster.offsets.
+	at int64
+	// behind is set if the partition is read again for records that Spex may have lost.
+	behind bool
 }
 
 // ownership has the partitions of one session, and commits their offsets. It is safe for
 // concurrent use.
 type ownership struct {
-	group  string
-	topics map[string]topic
-	health *health
-	// destination is nil in a session without a group. start is where a partition begins that has no commit.
+	group   string
+	topics  map[string]topic
+	health  *health
+	cluster *cluster
+	// destination is nil in a session without a group. start is the time at which a partition begins that has no commit.
 	destination source.Destination
-	start       kgo.Offset
+	start       int64
 	// changed gets a value when the partitions or the membership have changed.
 	changed chan struct{}
 	// committing is held for a commit, so that none is under way when partitions are given up.
@@ -56,18 +66,19 @@ type ownership struct {
 	// mu guards the fields below.
 	mu         sync.Mutex
 	partitions map[partitionID]*partition
-	// stale has where the partitions begin whose commit does not count.
-	stale  map[partitionID]kgo.Offset
-	joined bool
+	// beginnings has the partitions for which adjust has yet to find an offset.
+	beginnings map[partitionID]beginning
+	joined     bool
 	// groupErr says why this copy is not in the group.
 	groupErr error
 	// settled is closed when the last mark has been called.
 	settled chan struct{}
 }
 
-func newOwnership(r *reader, topics map[string]topic, h *health) *ownership {
-	o := &ownership{group: r.config.Group, topics: topics, health: h, destination: r.destination, start: r.start(), changed: make(chan struct{}, 1),
-		partitions: map[partitionID]*partition{}, stale: map[partitionID]kgo.Offset{}, settled: make(chan struct{})}
+func newOwnership(r *reader, c *cluster, topics map[string]topic, h *health) *ownership {
+	o := &ownership{group: r.config.Group, topics: topics, health: h, cluster: c, destination: r.destination, start: r.startTime(),
+		changed: make(chan struct{}, 1), partitions: map[partitionID]*partition{}, beginnings: map[partitionID]beginning{},
+		settled: make(chan struct{})}
 	close(o.settled)
 	return o
 }
@@ -83,17 +94,16 @@ func (o *ownership) partition(id partitionID) *partition {
 			stream: fmt.Sprintf("%.30s/%s/%d", id.topic, o.topics[id.topic].id, id.number),
 			place:  fmt.Sprintf("topic %s, partition %d, offset ", id.topic, id.number),
 		}
-		p.begin(-1)
-		p.gap, p.Past = o.health.gap, o.topics[id.topic].successor
+		p.beginLocked(unknown, memory{Past: o.topics[id.topic].successor})
+		p.gap = o.health.gap
 		o.partitions[id] = p
 	}
 	return p
 }
 
-func (p *partition) begin(offset int64) {
-	p.next.Store(offset)
-	p.stored.Store(offset)
-	p.committed.Store(offset)
+func (p *partition) beginLocked(at kgo.EpochOffset, m memory) {
+	p.next, p.epoch, p.memory = at.Offset, at.Epoch, m
+	p.stored, p.committed = progress{at, m}, at
 }
 
 // takeAll takes every partition, for a session without a group.
@@ -125,7 +135,6 @@ func (o *ownership) fetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetF
 			}
 		}
 	}
-	o.setMembership(true, nil)
 	return nil
 }
 
@@ -146,48 +155,70 @@ func (o *ownership) resume(topic string, commits []kmsg.OffsetFetchResponseGroup
 		m, afresh := memory{Past: commit.Offset >= 0 || o.topics[topic].successor}, memory{}
 		if ours {
 			m = recall(remembered, time.Now())
-			afresh.Upgraded = m.Upgraded
+			afresh.Upgraded, afresh.Reused = m.Upgraded, m.Reused
 		}
+		at := unknown
 		switch {
 		case ours && was != o.topics[topic].id:
 			o.health.gap("the committed offset is of a deleted topic "+topic+", and the partition is read from its start", "topic", topic, "partition", id.number)
-			m, m.Past = afresh, true
-			o.goBack(id, kgo.NewOffset().AtStart())
+			m = memory{Past: true, Upgraded: m.Upgraded}
+			o.goBack(id, beginning{at: atStart})
 		case standing == source.Again:
 			m = afresh
-			o.goBack(id, o.start)
+			o.goBack(id, beginning{at: o.start})
 		case standing == source.Behind && ours: // any other offset is an operator's choice
 			o.health.log.Warn("Spex was restored, recovered or replaced, and may lack steps: the partition is read again", "topic", topic, "partition", id.number)
 			m = afresh
-			o.goBack(id, o.start)
-			p.behind.Store(true)
+			o.goBack(id, beginning{at: o.start, behind: true})
+		case commit.Offset < 0:
+			o.goBack(id, beginning{at: o.start})
 		default:
-			p.begin(commit.Offset)
+			at = kgo.EpochOffset{Epoch: commit.LeaderEpoch, Offset: commit.Offset}
 		}
 		o.mu.Lock()
-		p.memory, p.kept = m, m
+		p.beginLocked(at, m)
 		o.mu.Unlock()
 	}
 }
 
 // goBack makes a partition begin at another offset than the committed one.
-func (o *ownership) goBack(id partitionID, to kgo.Offset) {
-	o.partition(id).begin(-1)
+func (o *ownership) goBack(id partitionID, to beginning) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.stale[id] = to
+	o.beginnings[id] = to
 }
 
-// adjust, which is called after fetched, replaces the stale offsets.
-func (o *ownership) adjust(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+// adjust, which is called after fetched, finds the offsets of the beginnings. A partition that has nothing to read counts as read up
+// to its end, so that it gets a commit: without one, the next run could not tell that records have come and gone.
+func (o *ownership) adjust(ctx context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 	o.mu.Lock()
-	defer o.mu.Unlock()
-	for id, to := range o.stale {
+	beginnings := o.beginnings
+	o.beginnings = map[partitionID]beginning{}
+	o.mu.Unlock()
+	times := map[partitionID]int64{}
+	for id, b := range beginnings {
 		if _, ok := offsets[id.topic][id.number]; ok {
-			offsets[id.topic][id.number] = to
+			times[id] = b.at
 		}
 	}
-	clear(o.stale)
+	spans, err := o.cluster.spans(ctx, times)
+	if err != nil {
+		return nil, err
+	}
+	for id, log := range spans {
+		offsets[id.topic][id.number] = kgo.NewOffset().At(log.first)
+		if beginnings[id].behind && log.start > 0 && log.first == log.start {
+			o.health.gap("Kafka has removed the oldest records of the topic "+id.topic+", and Spex may have lost some of them",
+				"topic", id.topic, "partition", id.number, "first_offset", log.first)
+		}
+		if log.first == log.end {
+			p := o.partition(id)
+			o.mu.Lock()
+			p.next = log.end
+			o.mu.Unlock()
+		}
+	}
+	o.setMembership(true, nil)
 	return offsets, nil
 }
 
@@ -248,7 +279,7 @@ func (o *ownership) membership() (joined bool, partitions int, err error) {
 
 // progress is an offset with the memory of the records before it.
 type progress struct {
-	offset int64
+	kgo.EpochOffset
 	memory memory
 }
 
@@ -258,8 +289,8 @@ func (o *ownership) mark() func() {
 	defer o.mu.Unlock()
 	read := map[*partition]progress{}
 	for _, p := range o.partitions {
-		if next := p.next.Load(); next >= 0 {
-			read[p] = progress{next, p.memory}
+		if p.next >= 0 {
+			read[p] = progress{kgo.EpochOffset{Epoch: p.epoch, Offset: p.next}, p.memory}
 		}
 	}
 	settled := make(chan struct{})
@@ -268,19 +299,18 @@ func (o *ownership) mark() func() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		for p, at := range read {
-			p.stored.Store(at.offset)
-			p.kept = at.memory
+			p.stored = at
 		}
 		close(settled)
 	}
 }
 
-func (o *ownership) storedOffsets() map[partitionID]int64 {
+func (o *ownership) storedOffsets() map[partitionID]kgo.EpochOffset {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	stored := map[partitionID]int64{}
+	stored := map[partitionID]kgo.EpochOffset{}
 	for id, p := range o.partitions {
-		stored[id] = p.stored.Load()
+		stored[id] = p.stored.EpochOffset
 	}
 	return stored
 }
@@ -289,16 +319,16 @@ func (o *ownership) storedOffsets() map[partitionID]int64 {
 func (o *ownership) commit(ctx context.Context, client *kgo.Client) error {
 	o.committing.Lock()
 	defer o.committing.Unlock()
-	offsets, due := map[string]map[int32]kgo.EpochOffset{}, map[*partition]int64{}
+	offsets, due := map[string]map[int32]kgo.EpochOffset{}, map[*partition]kgo.EpochOffset{}
 	memories := map[partitionID]memory{}
 	o.mu.Lock()
 	for id, p := range o.partitions {
-		if stored := p.stored.Load(); stored != p.committed.Load() {
+		if stored := p.stored.EpochOffset; stored != p.committed {
 			if offsets[id.topic] == nil {
 				offsets[id.topic] = map[int32]kgo.EpochOffset{}
 			}
-			offsets[id.topic][id.number], due[p] = kgo.EpochOffset{Epoch: -1, Offset: stored}, stored
-			memories[id] = p.kept
+			offsets[id.topic][id.number], due[p] = stored, stored
+			memories[id] = p.stored.memory
 		}
 	}
 	o.mu.Unlock()
@@ -319,8 +349,10 @@ func (o *ownership) commit(ctx context.Context, client *kgo.Client) error {
 	})
 	switch {
 	case err == nil:
-		for p, offset := range due {
-			p.committed.Store(offset)
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		for p, at := range due {
+			p.committed = at
 		}
 	case !errors.Is(err, kerr.RebalanceInProgress) && !errors.Is(err, kerr.IllegalGeneration) && !errors.Is(err, kerr.UnknownMemberID):
 		return fmt.Errorf("commit the offsets of the group %s: %w", o.group, err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/spexio/spex/internal/ingest/source"
@@ -29,11 +30,19 @@ func (s *session) chase(ctx context.Context, g *goal, topics map[string]topic) e
 	if err != nil {
 		return err
 	}
-	unread, ends, err := s.unread(ctx, committed)
+	unread, spans, err := s.unread(ctx, committed)
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(ends, func(id partitionID, _ int64) bool { return unread[id] == 0 })
+	if truncated, err := s.cluster.truncated(ctx, committed, spans); truncated || err != nil {
+		return err // the owner of the partition commits anew once Spex knows of the gap
+	}
+	ends := map[partitionID]int64{}
+	for id, n := range unread {
+		if n > 0 {
+			ends[id] = spans[id].end
+		}
+	}
 	maps.DeleteFunc(g.ends, func(id partitionID, end int64) bool { return ends[id]-unread[id] >= end || unread[id] == 0 })
 	if s.config.OfRows() {
 		s.upstream.hear(pulses, at)
@@ -52,15 +61,17 @@ func (s *session) chase(ctx context.Context, g *goal, topics map[string]topic) e
 }
 
 // committed returns the offsets of a group in all partitions of the topics, -1 where it has none, and the pulses in their notes.
-func (c *cluster) committed(ctx context.Context, group string, topics map[string]topic) (_ map[partitionID]int64, pulses []pulse, _ error) {
+func (c *cluster) committed(
+	ctx context.Context, group string, topics map[string]topic,
+) (_ map[partitionID]kgo.EpochOffset, pulses []pulse, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	offsets, asked := map[partitionID]int64{}, kmsg.NewOffsetFetchRequestGroup()
+	offsets, asked := map[partitionID]kgo.EpochOffset{}, kmsg.NewOffsetFetchRequestGroup()
 	asked.Group = group
 	for name, t := range topics {
 		all := kmsg.OffsetFetchRequestGroupTopic{Topic: name}
 		for n := range int32(t.partitions) {
-			all.Partitions, offsets[partitionID{name, n}] = append(all.Partitions, n), -1
+			all.Partitions, offsets[partitionID{name, n}] = append(all.Partitions, n), unknown
 		}
 		asked.Topics = append(asked.Topics, all)
 	}
@@ -76,8 +87,8 @@ func (c *cluster) committed(ctx context.Context, group string, topics map[string
 		}
 		for _, t := range g.Topics {
 			for _, p := range t.Partitions {
-				if id := (partitionID{t.Topic, p.Partition}); p.ErrorCode == 0 && offsets[id] == -1 {
-					offsets[id] = p.Offset
+				if id := (partitionID{t.Topic, p.Partition}); p.ErrorCode == 0 && offsets[id] == unknown {
+					offsets[id] = kgo.EpochOffset{Epoch: p.LeaderEpoch, Offset: p.Offset}
 					pulses = append(pulses, pulseIn(orEmpty(p.Metadata)))
 				}
 			}

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/spexio/spex/internal/ingest/source"
@@ -39,13 +40,15 @@ type session struct {
 	permission permission
 	// keyless has the topics about which a warning was logged.
 	keyless map[string]bool
+	// told is how many gaps Spex is known to have heard of.
+	told int
 	// upstream belongs to the goroutine that watches.
 	upstream upstream
 }
 
 // run reads until there is an error, and commits what is stored by then.
 func (s *session) run(outer context.Context) error {
-	s.owned, s.keyless = newOwnership(s.reader, s.topics, s.health), map[string]bool{}
+	s.owned, s.keyless = newOwnership(s.reader, s.cluster, s.topics, s.health), map[string]bool{}
 	life, kill := context.WithCancel(context.WithoutCancel(outer))
 	defer kill()
 	var err error
@@ -78,13 +81,22 @@ func (r *reader) start() kgo.Offset {
 	return kgo.NewOffset().AfterMilli(r.since.UnixMilli())
 }
 
+// startTime is like start, as a time for cluster.spans.
+func (r *reader) startTime() int64 {
+	if r.since.IsZero() {
+		return atStart
+	}
+	return r.since.UnixMilli()
+}
+
 func (s *session) options(life context.Context) []kgo.Opt {
 	opts := append(s.connection,
 		kgo.WithContext(life),
 		kgo.WithHooks(&s.permission),
 		kgo.ConsumeTopics(slices.Collect(maps.Keys(s.topics))...),
 		kgo.ConsumeStartOffset(s.start()),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		// The client would leave an offset that the log lacks without a word, and an empty partition has no record to show that.
+		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		// The marker that ends a transaction has an offset. Unless that is committed too, a lag remains.
 		kgo.KeepControlRecords(),
@@ -116,6 +128,7 @@ func (s *session) options(life context.Context) []kgo.Opt {
 func (s *session) leave(life context.Context) {
 	flush, cancel := context.WithTimeout(life, requestTimeout)
 	defer cancel()
+	s.mark(flush)
 	_ = s.sink.Flush(flush) // what is not stored is not committed, and so is read again
 	ctx, cancel := context.WithTimeout(life, requestTimeout)
 	defer cancel()
@@ -128,9 +141,20 @@ func (s *session) leave(life context.Context) {
 
 // poll hands the next records to the sink. The partitions keep their owner meanwhile.
 func (s *session) poll(ctx context.Context) error {
-	fetches := s.client.PollRecords(ctx, pollRecords)
+	wait, cancel := context.WithTimeout(ctx, s.pace) // a partition without records needs a mark too
+	defer cancel()
+	fetches := s.client.PollRecords(wait, pollRecords)
 	defer s.client.AllowRebalance()
-	defer func() { s.sink.Mark(s.owned.mark()) }()
+	defer s.mark(ctx)
+	if idle := wait.Err(); idle != nil && fetches.Err0() == idle {
+		return nil
+	}
+	// The client puts the news of a truncation after the records that it has fetched since.
+	fetches.EachError(func(topic string, number int32, err error) {
+		if loss, ok := errors.AsType[*kgo.ErrDataLoss](err); ok {
+			s.cutBack(partitionID{topic, number}, loss.ResetTo, kgo.EpochOffset{Epoch: loss.ResetToEpoch, Offset: loss.ResetTo})
+		}
+	})
 	for _, fetch := range fetches {
 		for _, t := range fetch.Topics {
 			if t.TopicID != [16]byte{} && topicID(t.TopicID) != s.topics[t.Topic].id {
@@ -149,6 +173,18 @@ func (s *session) poll(ctx context.Context) error {
 	return nil
 }
 
+// mark has what was read committed once it is stored. Spex hears of a gap first, since a commit hides the gap from the next run.
+func (s *session) mark(ctx context.Context) {
+	stored := s.owned.mark()
+	if gaps := s.health.gaps(); gaps > s.told {
+		if s.sink.Flush(ctx) != nil {
+			return // a later mark covers this one
+		}
+		s.told = gaps
+	}
+	s.sink.Mark(stored)
+}
+
 // take hands the fetched records of one partition to the sink.
 func (s *session) take(ctx context.Context, topic string, fetched kgo.FetchPartition) error {
 	if len(fetched.Records) == 0 {
@@ -156,18 +192,10 @@ func (s *session) take(ctx context.Context, topic string, fetched kgo.FetchParti
 	}
 	s.health.fetched()
 	s.permission.granted.Store(true)
-	p := s.owned.partition(partitionID{topic, fetched.Partition})
-	// Compaction and aborted transactions leave holes too, but they do not move the start of the log.
-	switch next, first := p.next.Load(), fetched.Records[0].Offset; {
-	case p.Pulse.onlyBeats():
-	case p.behind.Swap(false) && fetched.LogStartOffset > 0 && (s.since.IsZero() || first <= fetched.LogStartOffset):
-		s.health.gap("Kafka has removed the oldest records of the topic "+topic+", and Spex may have lost some of them", "topic", topic, "partition", fetched.Partition, "first_offset", first)
-	case next >= 0 && first > next && fetched.LogStartOffset > next:
-		s.health.gap("Kafka removed records before they were read: lengthen the retention of the topic "+topic,
-			"topic", topic, "partition", fetched.Partition, "from_offset", next, "records", fetched.LogStartOffset-next)
-	case first < next:
-		s.health.gap("a partition of the topic "+topic+" has lost its end, and is read again from its start",
-			"topic", topic, "partition", fetched.Partition, "expected_offset", next)
+	id := partitionID{topic, fetched.Partition}
+	p := s.owned.partition(id)
+	if epoch := fetched.Records[0].LeaderEpoch; epoch >= 0 && epoch < p.epoch { // within one log, epochs never fall
+		return s.relocate(ctx, id)
 	}
 	for _, r := range fetched.Records {
 		before := p.memory
@@ -175,14 +203,15 @@ func (s *session) take(ctx context.Context, topic string, fetched kgo.FetchParti
 			p.memory = before // the record will be read again
 			return err
 		}
-		p.next.Store(r.Offset + 1)
+		p.next, p.epoch = r.Offset+1, r.LeaderEpoch
+		p.MarkerDue = r.Attrs.IsTransactional() && !r.Attrs.IsControl()
 	}
 	return nil
 }
 
 func (s *session) takeRecord(ctx context.Context, p *partition, r *kgo.Record, fetched *kgo.FetchPartition) error {
-	if next := p.next.Load(); next >= 0 && r.Offset > next && !p.Pulse.onlyBeats() {
-		if err := s.crossHole(ctx, p, next, r, fetched); err != nil {
+	if p.next >= 0 && r.Offset > p.next && !p.Pulse.onlyBeats() {
+		if err := s.crossHole(ctx, p, p.next, r, fetched); err != nil {
 			return err
 		}
 	}
@@ -205,7 +234,7 @@ func (s *session) takeRecord(ctx context.Context, p *partition, r *kgo.Record, f
 
 func (s *session) put(ctx context.Context, p *partition, offset int64, record source.Record) error {
 	record.Place = source.Place{Prefix: p.place, Number: offset}
-	record.Position = source.Position{Stream: p.stream, Offset: uint64(offset)}
+	record.Position = p.Reused.position(p.stream, offset)
 	if err := s.sink.Put(ctx, record); err != nil {
 		return finalError{err} // if ctx has ended, run returns its cause instead
 	}
@@ -237,9 +266,9 @@ func (s *session) overcome(ctx context.Context, topic string, fetched kgo.FetchP
 			return err
 		}
 		s.owned.setMembership(false, err) // the client joins again
-	case errors.As(err, &loss):
-		s.health.gap("a partition of the topic "+topic+" has lost its end", "topic", topic, "partition", id.number, "read_to", loss.ConsumedTo, "kept_to", loss.ResetTo)
-		s.owned.partition(id).next.Store(loss.ResetTo)
+	case errors.As(err, &loss): // poll has dealt with it
+	case errors.Is(err, kerr.OffsetOutOfRange):
+		return s.relocate(ctx, id)
 	case errors.As(err, &tooLarge):
 		p := s.owned.partition(id)
 		bad := source.Record{Err: fmt.Errorf("the batch of records from here to offset %d decompresses to more than %d MiB: let the producer write smaller batches",
@@ -247,8 +276,8 @@ func (s *session) overcome(ctx context.Context, topic string, fetched kgo.FetchP
 		if err := s.put(ctx, p, tooLarge.Offset, bad); err != nil {
 			return err
 		}
-		p.next.Store(tooLarge.NextOffset)
-		s.client.SetOffsets(map[string]map[int32]kgo.EpochOffset{topic: {id.number: {Epoch: tooLarge.Epoch, Offset: tooLarge.NextOffset}}})
+		p.next, p.epoch, p.MarkerDue = tooLarge.NextOffset, tooLarge.Epoch, false
+		s.seek(id, p)
 	case topic == "":
 		return fmt.Errorf("read from Kafka: %w", err)
 	default:

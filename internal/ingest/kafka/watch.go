@@ -7,6 +7,8 @@ import (
 	"maps"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/spexio/spex/internal/ingest/source"
 )
 
@@ -89,30 +91,27 @@ func (s *session) check(ctx context.Context, lag *int64, next *goal) error {
 	return s.chase(ctx, next, topics)
 }
 
-// unread counts for some partitions the offsets that Kafka has and Spex has not stored. It also returns where they end.
-func (s *session) unread(ctx context.Context, stored map[partitionID]int64) (unread, ends map[partitionID]int64, err error) {
-	if len(stored) == 0 {
-		return nil, nil, nil
-	}
-	from, to := map[partitionID]int64{}, map[partitionID]int64{}
-	for id, offset := range stored {
-		from[id], to[id] = atStart, atEnd
-		if offset < 0 && !s.since.IsZero() {
-			from[id] = s.since.UnixMilli()
+// unread counts for some partitions the offsets that Spex has not stored. Offsets that Kafka has removed count too, until the owner of
+// the partition has passed them with a gap. It also returns the spans of the partitions.
+func (s *session) unread(ctx context.Context, stored map[partitionID]kgo.EpochOffset) (map[partitionID]int64, map[partitionID]span, error) {
+	times := map[partitionID]int64{}
+	for id, at := range stored {
+		times[id] = atStart
+		if at.Offset < 0 {
+			times[id] = s.startTime()
 		}
 	}
-	starts, err := s.cluster.offsets(ctx, from)
+	spans, err := s.cluster.spans(ctx, times)
 	if err != nil {
 		return nil, nil, err
 	}
-	if ends, err = s.cluster.offsets(ctx, to); err != nil {
-		return nil, nil, err
-	}
-	unread = map[partitionID]int64{}
-	for id, offset := range stored {
-		if starts[id] >= 0 {
-			unread[id] = max(0, ends[id]-max(offset, starts[id]))
+	unread := map[partitionID]int64{}
+	for id, log := range spans {
+		from := stored[id].Offset
+		if from < 0 {
+			from = log.first
 		}
+		unread[id] = max(0, log.end-from)
 	}
-	return unread, ends, nil
+	return unread, spans, nil
 }
