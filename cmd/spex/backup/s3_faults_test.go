@@ -136,3 +136,33 @@ func TestBucketUnderFaults(t *testing.T) {
 		})
 	}
 }
+
+func TestRemovingAnAbsentFile(t *testing.T) {
+	for name, c := range map[string]struct {
+		status int
+		code   string
+		fails  bool
+	}{
+		"no content":       {http.StatusNoContent, "", false},
+		"no such key":      {http.StatusNotFound, "NoSuchKey", false},
+		"another code":     {http.StatusNotFound, "NotFound", false},
+		"no code":          {http.StatusNotFound, "", false},
+		"an absent bucket": {http.StatusNotFound, "NoSuchBucket", true},
+		"a refusal":        {http.StatusForbidden, "AccessDenied", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			answer := func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+				if c.code == "" {
+					w.WriteHeader(c.status)
+					return
+				}
+				new(fakeS3).fail(w, c.status, c.code)
+			}
+			withFault(t, answer, func(t *testing.T, b *bucket) {
+				if err := b.Remove(t.Context(), "absent"); (err != nil) != c.fails {
+					t.Errorf("got %v", err)
+				}
+			})
+		})
+	}
+}
