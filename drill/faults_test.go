@@ -135,3 +135,41 @@ type fakeBreaker []string
 func (b fakeBreaker) Nodes() []string                              { return b }
 func (fakeBreaker) Break(context.Context, string, FaultKind) error { return nil }
 func (fakeBreaker) Mend(context.Context, string, FaultKind) error  { return nil }
+
+func TestADrillThatCheckedNothingIsIncomplete(t *testing.T) {
+	without := func(kinds ...Kind) func(*History) {
+		return func(h *History) {
+			h.Operations = slices.DeleteFunc(h.Operations, func(o Operation) bool { return slices.Contains(kinds, o.Kind) })
+		}
+	}
+	for name, c := range map[string]struct {
+		edit func(*History)
+		says string
+	}{
+		"writes and reads": {without(), ""},
+		"no call":          {func(h *History) { h.Operations = nil }, "no write was acknowledged"},
+		"only reads":       {without(Init, Step), "no write was acknowledged"},
+		"no answer": {func(h *History) {
+			for i := range h.Operations {
+				h.Operations[i].Outcome = Unknown
+			}
+		}, "no write was acknowledged"},
+		"only beginnings": {without(Step), "no step of its clients was acknowledged"},
+		"only probes":     {func(h *History) { h.Operations, h.Probes = nil, h.Operations }, "no step of its clients was acknowledged"},
+		"only writes":     {without(Get, Read, Stale, List), "no read was answered"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := tell()
+			c.edit(&s.h)
+			r := NewReport(&s.h, &Verdict{Counts: s.h.Counts()}, nil)
+			var text bytes.Buffer
+			if err := r.WriteText(&text); err != nil || !strings.Contains(r.Incomplete, c.says) {
+				t.Fatalf("incomplete is %q, want %q; %v", r.Incomplete, c.says, err)
+			}
+			kept, cut := strings.Contains(text.String(), "Every promise was kept"), strings.Contains(text.String(), "COULD NOT FINISH")
+			if complete := c.says == ""; kept != complete || cut == complete {
+				t.Errorf("the report is\n%s", &text)
+			}
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -22,8 +23,9 @@ type Report struct {
 	// OK is set if the cluster kept all promises.
 	OK bool
 	// Incomplete states why the drill did not test everything that it was asked to test,
-	// "" if it did. NewReport sets it if a fault could not be made or undone, or if replicas
-	// could not be compared. The caller may set it for another reason.
+	// "" if it did. NewReport sets it if a fault could not be made or undone, if the clients
+	// had no step acknowledged or no read answered, or if replicas could not be compared. The
+	// caller may set it for another reason.
 	Incomplete string
 	// Checks are the names of the checks that were made.
 	Checks []string
@@ -67,10 +69,34 @@ func NewReport(h *History, v *Verdict, faults []Fault) *Report {
 	r.Growth, r.Moved = h.Growth, h.moved()
 	r.Outages = Outages(h, faults)
 	r.Unavailability = Unavailabilities(r.Outages)
-	if r.Incomplete = incomplete(faults); r.Incomplete == "" && len(v.Uncompared) > 0 {
-		r.Incomplete = "the states of some replicas could not be compared, so try again while other clients write less: " + strings.Join(v.Uncompared, "; ")
-	}
+	r.Incomplete = cmp.Or(incomplete(faults), unanswered(h), uncompared(v))
 	return r
+}
+
+// unanswered says which answers the checks need and the history lacks, "" if none. The calls of probes are not linearized.
+func unanswered(h *History) string {
+	isWrite := func(o Operation) bool { return o.Outcome == OK && o.Kind.writes() }
+	isStep := func(o Operation) bool { return o.Outcome == OK && o.Kind == Step }
+	isRead := func(o Operation) bool { return o.Outcome == OK && !o.Kind.writes() }
+	const remedy = ", so see 'spex cluster status', or let the drill run longer"
+	switch {
+	case !slices.ContainsFunc(h.Operations, isWrite) && !slices.ContainsFunc(h.Probes, isWrite):
+		return "no write was acknowledged" + remedy
+	case !slices.ContainsFunc(h.Operations, isStep):
+		return "no step of its clients was acknowledged" + remedy
+	case !slices.ContainsFunc(h.Operations, isRead):
+		return "no read was answered" + remedy
+	}
+	return ""
+}
+
+// uncompared describes the groups whose replicas could not be compared, "" if there are none.
+func uncompared(v *Verdict) string {
+	if len(v.Uncompared) == 0 {
+		return ""
+	}
+	return "the states of some replicas could not be compared, so try again while other clients write less: " +
+		strings.Join(v.Uncompared, "; ")
 }
 
 // incomplete describes the faults that could not be made or undone, "" if there are none.
@@ -141,7 +167,12 @@ func (r *Report) WriteText(w io.Writer) error {
 		fmt.Fprintf(&b, "THE DRILL COULD NOT FINISH AS REQUESTED: %s.\n", r.Incomplete)
 	}
 	if r.OK {
-		fmt.Fprintf(&b, "Every promise was kept: %d checks, %d instances linearized (the slowest in %s).\n", len(r.Checks), r.Linearized, rounded(r.Slowest))
+		result := "Every promise was kept"
+		if r.Incomplete != "" {
+			result = "No broken promise was found in what was checked"
+		}
+		fmt.Fprintf(&b, "%s: %d checks, %d instances linearized (the slowest in %s).\n",
+			result, len(r.Checks), r.Linearized, rounded(r.Slowest))
 		if r.Deviations.InFaults() > 0 {
 			b.WriteString("That is about Spex. YOUR INSTANCES DEVIATED during the faults: see above.\n")
 		}

@@ -87,8 +87,9 @@ Otherwise the drill finally reads everything and compares it with the responses:
 step may be lost, doubled or out of place, no read may be stale, and the responses about
 each instance must have an order in which all of them are right. The exit status is 1
 when Spex has broken one of these promises. It is 3 when no promise is broken and the
-drill could not finish as requested, for example because a fault could not be made; the
-report then says why. A drill that found nothing deletes what it created.
+drill could not finish as requested, for example because a fault could not be made or no
+write was acknowledged; the report then says why. A drill that found nothing deletes what it
+created.
 
 The drill breaks at most one node or service at a time, which a healthy cluster survives.
 It ends when the cluster is not whole again within --patience, or when a fault cannot be

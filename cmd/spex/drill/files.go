@@ -39,9 +39,13 @@ func (f *drillFlags) writeFiles(h *drill.History, final *drill.Final, v *drill.V
 		}))
 	}
 	if f.html != "" {
+		marks := r.Marks()
+		if r.Incomplete != "" {
+			marks = append(marks, drill.Marking{Label: "THE DRILL COULD NOT FINISH AS REQUESTED", End: r.Duration})
+		}
 		out, err := os.Create(f.html)
 		if err == nil {
-			err = errors.Join(v.WriteHTML(out, r.Marks()...), out.Close())
+			err = errors.Join(v.WriteHTML(out, marks...), out.Close())
 		}
 		errs = append(errs, err)
 	}
