@@ -14,6 +14,7 @@
 //
 //	kill       write the marker, then end this process with SIGKILL
 //	sleep:D    wait for the duration D, such as 500ms
+//	block      wait while SPEX_FAILPOINT_DIR has the file that BlockFile names
 //	error      return ErrInjected; only for places that call Error
 //
 // When a failpoint acts for the first time, it first writes a marker to disk: a file in
@@ -51,3 +52,6 @@ var ErrInjected = errors.New("injected by a failpoint")
 
 // MarkerFile returns the name of the marker that a failpoint writes when it first acts.
 func MarkerFile(name string) string { return strings.ReplaceAll(name, "/", ".") + ".hit" }
+
+// BlockFile returns the name of the file that a test creates to make the action "block" wait, and removes to end the wait.
+func BlockFile(name string) string { return strings.ReplaceAll(name, "/", ".") + ".block" }

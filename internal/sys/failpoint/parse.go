@@ -13,6 +13,7 @@ const (
 	actKill actionKind = iota + 1
 	actSleep
 	actError
+	actBlock
 )
 
 // action is what happens at the failpoint of an entry.
@@ -33,6 +34,8 @@ func (a action) String() string {
 		s = "sleep:" + a.delay.String()
 	case actError:
 		s = "error"
+	case actBlock:
+		s = "block"
 	}
 	if a.nth > 0 {
 		s += "@" + strconv.FormatUint(a.nth, 10)
@@ -91,6 +94,8 @@ func parseAction(text string) (action, error) {
 		a.kind = actKill
 	case "error":
 		a.kind = actError
+	case "block":
+		a.kind = actBlock
 	case "sleep":
 		a.kind = actSleep
 		d, err := time.ParseDuration(arg)
@@ -100,7 +105,7 @@ func parseAction(text string) (action, error) {
 		a.delay = d
 		return a, nil
 	default:
-		return a, fmt.Errorf("unknown action %q: use kill, sleep:DURATION or error", what)
+		return a, fmt.Errorf("unknown action %q: use kill, sleep:DURATION, block or error", what)
 	}
 	if has {
 		return a, fmt.Errorf("%s takes no argument", what)

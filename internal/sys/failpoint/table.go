@@ -78,10 +78,23 @@ func (t *table) hit(name string) error {
 		t.kill()
 	case actSleep:
 		t.sleep(p.delay)
+	case actBlock:
+		for t.blocks(name) {
+			t.sleep(blockPoll)
+		}
 	case actError:
 		return fmt.Errorf("%s: %w", name, ErrInjected)
 	}
 	return nil
+}
+
+// blockPoll is how often a blocked goroutine looks whether it may go on.
+const blockPoll = 20 * time.Millisecond
+
+// blocks reports whether the BlockFile of a failpoint exists.
+func (t *table) blocks(name string) bool {
+	_, err := os.Stat(filepath.Join(t.dir, BlockFile(name)))
+	return err == nil
 }
 
 // mark writes the marker of a failpoint, and syncs it to disk.

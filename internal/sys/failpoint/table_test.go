@@ -106,3 +106,24 @@ func TestNewTableRefuses(t *testing.T) {
 		t.Errorf("with nothing set: %v, %v", table, err)
 	}
 }
+
+func TestBlockWaitsWhileItsFileExists(t *testing.T) {
+	table, _ := recorder(t, "shard/proposed=block")
+	file, sleeps := filepath.Join(table.dir, BlockFile("shard/proposed")), 0
+	table.sleep = func(time.Duration) {
+		if sleeps++; sleeps == 3 {
+			_ = os.Remove(file)
+		}
+	}
+	_ = table.hit("shard/proposed")
+	if sleeps != 0 {
+		t.Fatalf("without the file, the hit slept %d times", sleeps)
+	}
+	if err := os.WriteFile(file, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	_ = table.hit("shard/proposed")
+	if sleeps != 3 {
+		t.Errorf("the hit slept %d times, but the file was removed during the third", sleeps)
+	}
+}
