@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/deviations"
+	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/callctx"
@@ -104,6 +106,10 @@ func (n *Node) CountDeviations(ctx context.Context, namespace string) (triage.Co
 // expectedParts estimates how many parts all shards send for a request, from the replicas on this node.
 func (set *replicaSet) expectedParts(req *spexv1.ListDeviationsRequest) int {
 	machines := set.openMachines()
+	maps.DeleteFunc(machines, func(id uint32, _ *diskstate.Machine) bool { // a stalled replica may hold the lock of its machine
+		g, open := set.node.host.Get(id)
+		return open && g.Status().Stalled != ""
+	})
 	namesSome := req.GetTransition() != nil || req.GetOnlyList() && len(req.GetIds()) > 0
 	if namesSome || len(machines) == 0 {
 		return 0

@@ -158,7 +158,7 @@ func tolerance(lead *peerv1.GroupStatus, groups survey.Replicas) *int32 {
 	}
 	up := 0
 	for _, id := range lead.GetVoters() {
-		if survey.TakesPart(groups.Of(id, lead.GetGroup())) && survey.Laggard(lead, id) == nil {
+		if own := groups.Of(id, lead.GetGroup()); survey.TakesPart(own) && survey.Laggard(lead, own, id) == nil {
 			up++
 		}
 	}

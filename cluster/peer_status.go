@@ -12,13 +12,14 @@ import (
 	"github.com/spexio/spex/cluster/internal/clock"
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/filesys"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/shard/store"
 )
 
 // localStatus returns the status of the given groups on this node, or of all its groups
-// if none is given.
+// if none is given. Unless it hashes, it takes no lock of a shard's machine, which an entry that hangs may hold.
 func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *peerv1.StatusResponse {
 	asked := func(id uint32) bool { return len(groups) == 0 || slices.Contains(groups, id) }
 	resp := &peerv1.StatusResponse{Version: n.cfg.Version, Space: n.space.Message(), TimeUnixNano: n.cfg.Now().UnixNano(), NotReady: cmp.Or(n.NotReady(), n.CutOff()), Stopping: n.retiring.Load(), Disk: n.space.Describe(), HttpAddress: n.cfg.HTTPAddress}
@@ -37,6 +38,11 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 	resp.Alarms = append(resp.Alarms, storageAlarms(n.replicas.openMachines(), filesys.OpenFiles())...)
 	resp.Alarms = append(resp.Alarms, n.reclaimer.alarms()...)
 	resp.Alarms = append(resp.Alarms, n.links.Alarms()...)
+	if n.catalog.machine.Cluster().FeatureLevel < feature.Stalls {
+		if alarm := n.Stalled(); alarm != "" {
+			resp.Alarms = append(resp.Alarms, alarm)
+		}
+	}
 	if asked(store.CatalogGroup) {
 		_, leading := n.catalog.group.Leading()
 		if alarm := n.replicas.stuckSplit(); alarm != "" && (leading || n.catalog.group.Status().Leader == "") {
@@ -54,7 +60,7 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 	ahead := clock.LogAhead(n.catalog.machine.Time(), n.clock.Now())
 	for id, r := range replicas {
 		if asked(id) {
-			ahead = max(ahead, clock.LogAhead(r.machine.Time(), n.clock.Now()))
+			ahead = max(ahead, clock.LogAhead(r.figures.get().time, n.clock.Now()))
 		}
 	}
 	if ahead > 0 {
@@ -70,7 +76,7 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 		if !asked(id) {
 			continue
 		}
-		st := groupStatus(r.group, r.machine.Stats())
+		st := groupStatus(r.group, r.figures.get().stats)
 		if r.state != nil {
 			own, all := r.state.OwnBytes(), r.state.Bytes()
 			st.StateBytes, st.UnsweptBytes = uint64(all), uint64(max(all-own, 0))
@@ -88,11 +94,12 @@ const viewPatience = 250 * time.Millisecond
 
 // addHashes adds the hashes of the states. It takes the views of all groups at once: the other nodes are doing the
 // same. It reads whole states from disk, and ends with ctx, since a view keeps the disk from freeing space.
+// A stalled replica gets no hash: its view might never come.
 func (n *Node) addHashes(ctx context.Context, groups []*peerv1.GroupStatus) {
 	views := make([]fsm.Snapshot, len(groups))
 	var taken sync.WaitGroup // no panics.Group: after a panic, a machine that was taking a view may be half changed
 	for i, st := range groups {
-		if g, ok := n.host.Get(st.Group); ok {
+		if g, ok := n.host.Get(st.Group); ok && st.Stalled == "" {
 			taken.Go(func() { views[i] = g.CommonView(viewPatience) })
 		}
 	}
@@ -143,6 +150,7 @@ func groupStatus(g group, stats fsm.Stats) *peerv1.GroupStatus {
 		Group: s.Group, State: s.State, Term: s.Term, Leader: s.Leader, AppliedIndex: s.Applied, CommitIndex: s.Commit, LastIndex: s.Last,
 		Instances: uint64(stats.Instances), Awaiting: uint64(stats.Awaiting),
 		Voters: s.Voters, Nonvoters: s.Nonvoters, Leading: s.Leading, Settled: s.Settled, Activity: s.Activity, Abstains: s.Abstains,
+		Stalled: s.Stalled,
 	}
 	for _, l := range s.Laggards {
 		st.Laggards = append(st.Laggards, &peerv1.Laggard{Node: l.Node, Why: l.Why, Stuck: l.Stuck})

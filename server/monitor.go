@@ -33,6 +33,8 @@ type monitor struct {
 	server   *http.Server // nil until it serves
 	// counting has the goroutine that counts deviations after a scrape has asked for them.
 	counting sync.WaitGroup
+	// workflows reads the counts of the specifications.
+	workflows workflowReader
 }
 
 // listenForMonitors opens the listener and makes the registry, so that all parts of the server can register
@@ -51,7 +53,7 @@ func (s *Server) listenForMonitors() error {
 			Version: s.cfg.Version, Status: s.localStatus, Models: s.models, Counts: s.deviationCounts(), Certificates: s.certificateEnds, Syncs: s.syncs,
 			LeadersApplied: s.leadersApplied,
 			LastBackup:     func() time.Time { return s.Node().LastBackup() },
-			Workflows:      func() workflows.Reading { return s.Node().Workflows() },
+			Workflows:      func() workflows.Reading { return s.monitor.workflows.read(s.Node().Workflows) },
 			Shards:         func() int { return s.Node().ShardCount() },
 			RestorePending: func() bool { return s.Node().CheckLoaded() != nil },
 			Storage:        func() diskstate.NodeStats { return s.Node().StorageStats() },
@@ -172,4 +174,5 @@ func (m *monitor) close(ctx context.Context) {
 		_ = m.server.Close()
 	}
 	m.counting.Wait()
+	m.workflows.wait(ctx)
 }

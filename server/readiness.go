@@ -16,8 +16,8 @@ type readiness struct {
 	ended bool
 }
 
-// followShards makes the health checks succeed whenever the node has its shards open and is not cut off, from now on. The
-// node takes calls in any case, and forwards them to other replicas.
+// followShards makes the health checks succeed whenever the node has its shards open, applies entries and is not cut off, from now on.
+// The node takes calls in any case, and forwards them to other replicas.
 func (s *Server) followShards(node *cluster.Node) {
 	update := func() {
 		serves := s.unfit(node) == ""

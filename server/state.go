@@ -29,7 +29,7 @@ func (s *Server) state() string {
 
 // unfit returns why a node that has started is not ready now, or "".
 func (s *Server) unfit(node *cluster.Node) string {
-	why := cmp.Or(node.Unopened(), node.CutOff())
+	why := cmp.Or(node.Unopened(), node.Stalled(), node.CutOff())
 	if why == "" && s.cfg.ReadyNeedsMajority {
 		return node.InMinority()
 	}

@@ -69,8 +69,9 @@ func (r *fsmAdapter) applyAhead(logs raft.LogStore, through uint64) error {
 			return fmt.Errorf("read entry %d: %w", index, err)
 		}
 		if log.Type == raft.LogCommand {
-			r.awaitRoom()
+			r.state.AwaitRoom(r.ctx.Done())
 			r.applyLocked(&log)
+			r.stall.renew() // an entry of Raft may be waiting for handing, but the replica makes progress
 		}
 	}
 	return r.haltCause()

@@ -20,9 +20,13 @@ var ErrNotVoter = errors.New("only a voter of the first configuration can bootst
 // newError returns an error of this group. notApplied states that the command will
 // certainly not take effect.
 func (g *Group) newError(reason typesv1.Reason, notApplied bool, format string, args ...any) *fsm.Error {
+	message := fmt.Sprintf("group %d on node %s: ", g.cfg.ID, g.cfg.NodeID) + fmt.Sprintf(format, args...)
+	if why := g.stall.describe(); why != "" {
+		message += "; the replica is behind: " + why
+	}
 	return &fsm.Error{
 		Reason:     reason,
-		Message:    fmt.Sprintf("group %d on node %s: ", g.cfg.ID, g.cfg.NodeID) + fmt.Sprintf(format, args...),
+		Message:    message,
 		Shard:      g.cfg.ID,
 		NotApplied: notApplied,
 	}

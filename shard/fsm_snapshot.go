@@ -18,7 +18,9 @@ func (r *fsmAdapter) Snapshot() (raft.FSMSnapshot, error) {
 	if err := r.haltCause(); err != nil {
 		return nil, fmt.Errorf("a halted group takes no snapshot: %w", err)
 	}
-	r.handing.Lock()
+	r.stall.hold()
+	defer r.stall.release()
+	r.lockHanding()
 	defer r.handing.Unlock()
 	var view fsm.Snapshot
 	if marker := r.marker(); marker != nil {

@@ -64,7 +64,7 @@ func TestWhatNeedsMemory(t *testing.T) {
 		{&statev1.Command{Kind: &statev1.Command_RecordVerdict{}}, false, false},
 	} {
 		for _, all := range []bool{false, true} {
-			g := &Group{}
+			g := &Group{stall: newStall()}
 			g.RefuseForMemory("no memory", all)
 			want := r.stop
 			if all {

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,8 +18,25 @@ import (
 // the deadline at which the store ends the process.
 const diskPatience = 3 * time.Second
 
-// statePatience is the same for an entry that waits until the machine has written its state.
-const statePatience = 10 * time.Second
+// applyPatience is how long a replica may spend on one entry, waiting included. After that it is stalled: its status says so, and as
+// a leader it stops its heartbeats.
+const applyPatience = 10 * time.Second
+
+// applyWait is what the goroutine that applies entries waits for. It indexes applyWaits.
+type applyWait int32
+
+const (
+	waitRoom applyWait = iota
+	waitHanding
+	waitMachine
+)
+
+// applyWaits has the words for each applyWait.
+var applyWaits = [...]string{
+	waitRoom:    "a checkpoint to write its changed instances to disk",
+	waitHanding: "a copy of its state that another replica sends or needs",
+	waitMachine: "its state machine, which computes, uses the disk or waits for a lock",
+}
 
 // The errors for heartbeats that are not sent.
 var (
@@ -36,6 +54,8 @@ var errLaterTerm = errors.New("shard: this node learns of a later term from the 
 // stall the heartbeats fail once a write to the log takes longer than diskPatience, and
 // the followers elect another leader. The leader with the hanging disk steps down when
 // the write returns, unless its store has ended the process before.
+//
+// stall also times the goroutine that applies entries, whatever holds it up. Loading a snapshot does not count: that may take long.
 type stall struct {
 	// start is the moment from which the field since is measured. That field is a
 	// duration, and not a time, so that setting the machine's clock does not affect it.
@@ -43,8 +63,9 @@ type stall struct {
 	// since is the time from start to the beginning of the write in progress, 0 when
 	// there is none. Raft writes entries from one goroutine, one write after the other.
 	since atomic.Int64
-	// held is the same as since for the entry that waits for room in the machine.
-	held atomic.Int64
+	// held is the same as since for the entry that is being applied, and heldBy is the applyWait of that entry.
+	held   atomic.Int64
+	heldBy atomic.Int32
 	// last is how long the last write took.
 	last atomic.Int64
 	// node is nil until Raft runs.
@@ -72,7 +93,31 @@ func (s *stall) reload(change func(*raft.ReloadableConfig)) error {
 func newStall() *stall { return &stall{start: time.Now().Add(-1)} }
 
 func (s *stall) hangs() bool {
-	return s.lasts(s.since.Load(), diskPatience) || s.lasts(s.held.Load(), statePatience)
+	return s.lasts(s.since.Load(), diskPatience) || s.lasts(s.held.Load(), applyPatience)
+}
+
+// hold records that the goroutine that applies entries has taken up an entry, or a task that the next entry must wait for.
+func (s *stall) hold() { s.held.Store(int64(time.Since(s.start))) }
+
+// waitFor records what that goroutine does next.
+func (s *stall) waitFor(what applyWait) { s.heldBy.Store(int32(what)) }
+
+// release records that the goroutine is free for the next entry.
+func (s *stall) release() { s.held.Store(0) }
+
+// renew gives the entry in progress, if there is one, its whole patience again.
+func (s *stall) renew() {
+	if held := s.held.Load(); held != 0 {
+		s.held.CompareAndSwap(held, int64(time.Since(s.start)))
+	}
+}
+
+// describe returns Status.Stalled. The text has no running time, so that whoever reports its changes reports it once.
+func (s *stall) describe() string {
+	if !s.lasts(s.held.Load(), applyPatience) {
+		return ""
+	}
+	return fmt.Sprintf("it has applied nothing for more than %v, and waits for %s", applyPatience, applyWaits[s.heldBy.Load()])
 }
 
 func (s *stall) lasts(since int64, patience time.Duration) bool {

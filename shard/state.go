@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -49,13 +48,6 @@ type position struct {
 
 // isMarker reports whether a snapshot of a machine with a DiskState is a marker.
 func isMarker(meta *raft.SnapshotMeta) bool { return meta.Size == int64(diskstate.MarkerBytes) }
-
-// awaitRoom holds an entry back while the machine has no memory for it.
-func (r *fsmAdapter) awaitRoom() {
-	r.stall.held.Store(int64(time.Since(r.stall.start)))
-	r.state.AwaitRoom(r.ctx.Done())
-	r.stall.held.Store(0)
-}
 
 // skips reports whether the machine had an entry before Raft handed it over.
 func (r *fsmAdapter) skips(log *raft.Log) bool {

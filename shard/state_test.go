@@ -322,7 +322,7 @@ func (fullSnapshots) Marker() []byte { return nil }
 
 // Earlier releases read full snapshots too, and skip no entries.
 func TestAFullSnapshotIsNeverAheadOfItsIndex(t *testing.T) {
-	r := &fsmAdapter{machine: fsm.NewShard(), state: fullSnapshots{}, applied: 1000, at: position{index: 950}}
+	r := &fsmAdapter{stall: newStall(), machine: fsm.NewShard(), state: fullSnapshots{}, applied: 1000, at: position{index: 950}}
 	if _, err := r.Snapshot(); !errors.Is(err, errAheadOfRaft) || r.haltCause() != nil {
 		t.Errorf("at entry 950, a state of entry 1000: %v; halted: %v", err, r.haltCause())
 	}

@@ -54,6 +54,9 @@ type Status struct {
 	Laggards []Laggard
 	// Abstains is set while the replica gives no vote, since it was deleted on this node and has not caught up again.
 	Abstains bool
+	// Stalled is set while the replica has spent more than ten seconds on one entry, waiting included. It is a clause for people
+	// that says what the replica waits for.
+	Stalled string
 }
 
 // Status returns the state of the group on this node. It never blocks for long. It
@@ -78,6 +81,7 @@ func (g *Group) Status() Status {
 		Settled:     settled,
 		Queued:      g.queue.length(),
 		Activity:    g.adapter.activities.String(),
+		Stalled:     g.stall.describe(),
 	}
 	s.Abstains = g.returning != nil && !g.returning.votes()
 	if g.raftLeads() {

@@ -284,6 +284,9 @@ const (
 	TypedSteps = 13
 	// UnknownTimes: a missing step whose time is unreadable may have happened before the steps that are stored.
 	UnknownTimes = 13
+	// Stalls: every node shows the stalled replicas of the others as behind. Below this level, a node also reports its own as an alarm,
+	// which earlier releases pass on. No state machine changes.
+	Stalls = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -33,7 +33,8 @@ func leadingNode() Node {
 			return &peerv1.StatusResponse{
 				Groups: []*peerv1.GroupStatus{
 					{Group: 0, Leader: "a", Leading: true, Term: 2, Voters: []string{"a", "b", "c"}, CommitIndex: 9, AppliedIndex: 9},
-					{Group: 1, Leader: "a", Leading: true, Term: 3, Voters: []string{"a", "b"}, CommitIndex: 12, AppliedIndex: 10, Instances: 7, Awaiting: 1},
+					{Group: 1, Leader: "a", Leading: true, Term: 3, Voters: []string{"a", "b"}, CommitIndex: 12, AppliedIndex: 10,
+						Instances: 7, Awaiting: 1, Stalled: "it waits"},
 					{Group: 2, Term: 4, CommitIndex: 1, AppliedIndex: 2, Instances: 100, Error: "halted"},
 				},
 				Space:            &typesv1.Space{Level: typesv1.SpaceLevel_SPACE_LEVEL_LOW, FreeBytes: 10, TotalBytes: 100},
@@ -95,6 +96,11 @@ spex_group_has_leader{group="2"} 0
 spex_group_lag_entries{group="0"} 0
 spex_group_lag_entries{group="1"} 2
 spex_group_lag_entries{group="2"} 0
+# HELP spex_group_stalled 1 while the replica has spent more than 10 seconds on one log entry, waiting included.
+# TYPE spex_group_stalled gauge
+spex_group_stalled{group="0"} 0
+spex_group_stalled{group="1"} 1
+spex_group_stalled{group="2"} 0
 # HELP spex_instances Instances of the shard. Only the leader reports them.
 # TYPE spex_instances gauge
 spex_instances{group="1"} 7
@@ -122,6 +128,7 @@ spex_log_sync_seconds_sum 0.0014
 spex_log_sync_seconds_count 2
 `
 	if err := testutil.CollectAndCompare(c, strings.NewReader(want), "spex_backup_last_success_timestamp_seconds", "spex_certificate_expiry_timestamp_seconds", "spex_clock_offset_seconds", "spex_deviations", "spex_disk_level",
+		"spex_group_stalled",
 		"spex_group_halted", "spex_group_has_leader", "spex_group_lag_entries", "spex_instances", "spex_log_time_ahead_seconds", "spex_memory_level", "spex_notifications_delay_seconds", "spex_notifications_delivered_total", "spex_notifications_waiting", "spex_log_sync_seconds"); err != nil {
 		t.Error(err)
 	}

@@ -73,6 +73,7 @@ var (
 	lag       = describe("group_lag_entries", "Log entries by which this replica is behind its leader. If the leader does not respond within 0.5 s, only entries that have reached the replica count.", "group")
 	applied   = describe("group_applied_index", "Log index of the last command that this replica has applied.", "group")
 	halted    = describe("group_halted", "1 if the replica has stopped permanently; the server log says why.", "group")
+	stalled   = describe("group_stalled", "1 while the replica has spent more than 10 seconds on one log entry, waiting included.", "group")
 	instances = describe("instances", "Instances of the shard. Only the leader reports them.", "group")
 	awaiting  = describe("steps_awaiting_verdict", "Steps that are stored and not yet judged. Only the leader reports them.", "group")
 
@@ -100,7 +101,7 @@ var (
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{buildInfo, ready, hasLeader, leading, term, voters, lag, halted, instances, awaiting,
+	for _, d := range []*prometheus.Desc{buildInfo, ready, hasLeader, leading, term, voters, lag, halted, stalled, instances, awaiting,
 		diskFree, diskTotal, diskLevel, memFree, memTotal, memLevel, syncs, clock, logAhead, certificates, lastBackup, notifyWaiting, notifyDelay, notifyDelivered, notifyFailed, notifyDropped, deviations,
 		deviationsByState, deviationsFailing, blindSpots,
 		steps, timeouts, withdrawn, cleared, results, heldSteps, lostSteps, lastStep, unlisted, applied, shards, restorePending, tokenExpiry, tokenLifetime} {
@@ -140,6 +141,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		gauge(applied, float64(g.GetAppliedIndex()), group)
 		gauge(lag, float64(max(leaders[g.GetGroup()], g.GetCommitIndex(), g.GetAppliedIndex())-g.GetAppliedIndex()), group)
 		gauge(halted, one(g.GetError() != ""), group)
+		gauge(stalled, one(g.GetStalled() != ""), group)
 		if !g.GetLeading() {
 			continue
 		}

@@ -121,7 +121,7 @@ func TestFailpoint(t *testing.T) {
 
 // TestEveryFailpointHasAWindow: some test uses every failpoint of the code.
 func TestEveryFailpointHasAWindow(t *testing.T) {
-	armed := map[string]bool{rebuildWindow: true}
+	armed := map[string]bool{rebuildWindow: true, applyingWindow: true}
 	for _, w := range windows {
 		armed[w.name] = true
 	}

@@ -49,7 +49,7 @@ func splitObstacle(state plan.State, g plan.Group, seen memory) (node, why strin
 	}
 	lead := seen.facts.Of(g.Leader, g.ID)
 	for _, r := range g.Replicas {
-		switch l := survey.Laggard(lead, r.Node); {
+		switch l := survey.Laggard(lead, seen.facts.Of(r.Node, g.ID), r.Node); {
 		case !r.Reachable:
 			return r.Node, "is away: start it, or replace it if it is lost"
 		case seen.outdated[r.Node]:

@@ -260,8 +260,10 @@ func (v *clusterView) markLeader(id uint32, leader string, lead *peerv1.GroupSta
 // stuckReplicas lists the replicas that run, and cannot catch up.
 func (m memory) stuckReplicas(state plan.State) (list []plan.Waiting) {
 	for _, g := range state.Groups {
-		for _, l := range m.facts.Of(g.Leader, g.ID).GetLaggards() {
-			if node := l.GetNode(); l.GetStuck() && survey.TakesPart(m.facts.Of(node, g.ID)) {
+		lead := m.facts.Of(g.Leader, g.ID)
+		for _, r := range g.Replicas {
+			node, own := r.Node, m.facts.Of(r.Node, g.ID)
+			if l := survey.Laggard(lead, own, node); l.GetStuck() && survey.TakesPart(own) {
 				why := fmt.Sprintf("%s on %s cannot catch up: %s", survey.ListGroups([]uint32{g.ID}), labelIn(state, node), l.GetWhy())
 				list = append(list, plan.Waiting{Group: g.ID, Node: node, Why: why})
 			}

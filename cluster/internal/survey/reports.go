@@ -131,16 +131,20 @@ func (g Group) whyUnable(node string, lead *peerv1.GroupStatus) string {
 		return label + " has not opened a replica"
 	case !TakesPart(s):
 		return fmt.Sprintf("the replica on %s is %s", label, s.GetState())
-	case Laggard(lead, node) != nil:
-		return fmt.Sprintf("%s is behind (%s)", label, Laggard(lead, node).GetWhy())
+	case Laggard(lead, s, node) != nil:
+		return fmt.Sprintf("%s is behind (%s)", label, Laggard(lead, s, node).GetWhy())
 	case s.GetAbstains() && lead.GetState() != stateElected:
 		return label + " has a rebuilt replica that votes only once it has caught up"
 	}
 	return ""
 }
 
-// Laggard returns what a leader says about a member that does not keep up with it, or nil.
-func Laggard(lead *peerv1.GroupStatus, node string) *peerv1.Laggard {
+// Laggard says why a member does not keep up, or returns nil. Its leader knows whether it stores entries, and only its own status
+// tells whether it applies them. Either status may be nil.
+func Laggard(lead, own *peerv1.GroupStatus, node string) *peerv1.Laggard {
+	if why := own.GetStalled(); why != "" {
+		return &peerv1.Laggard{Node: node, Why: why, Stuck: true}
+	}
 	for _, l := range lead.GetLaggards() {
 		if l.GetNode() == node {
 			return l
@@ -152,7 +156,7 @@ func Laggard(lead *peerv1.GroupStatus, node string) *peerv1.Laggard {
 // WhyBehind returns why a member that runs does not keep up, or "". A new replica without a vote is expected to be behind, as
 // long as it makes progress.
 func WhyBehind(lead, own *peerv1.GroupStatus, node string) string {
-	if l := Laggard(lead, node); TakesPart(own) && (l.GetStuck() || slices.Contains(lead.GetVoters(), node)) {
+	if l := Laggard(lead, own, node); TakesPart(own) && (l.GetStuck() || slices.Contains(lead.GetVoters(), node)) {
 		return l.GetWhy()
 	}
 	return ""

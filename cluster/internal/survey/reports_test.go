@@ -23,6 +23,9 @@ func TestWhyAGroupHasNoLeader(t *testing.T) {
 		"n1 was elected, but has no majority to commit with: n2 is behind (it gets a copy), and n3 does not respond": {
 			"a": elected(&peerv1.Laggard{Node: "b", Why: "it gets a copy"}), "b": candidate,
 		},
+		"an election needs 2 of 3 voters, and n1 is behind (it waits), and n2 is behind (it waits)": {
+			"a": {State: "candidate", Voters: voters, Stalled: "it waits"}, "b": {State: "follower", Stalled: "it waits"}, "c": candidate,
+		},
 		"n2 was elected, and has not applied its log yet":                                                                {"a": candidate, "b": elected()},
 		"no replica that runs has the data: n3 does not respond":                                                         {"a": empty, "b": empty},
 		"enough voters run, but have not elected one: if that lasts, check that the nodes reach each other's peer ports": {"a": candidate, "b": candidate},

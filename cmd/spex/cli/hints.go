@@ -43,7 +43,7 @@ func hintFor(err error) string {
 	case fromAPI && failure.Code == codes.Unimplemented:
 		return "the server is older than this command, or the address is not a client listener: check --addr"
 	case timedOut:
-		return "does the cluster have a quorum? See 'spex cluster status', or raise --timeout"
+		return "is a shard down or behind? See 'spex cluster status', or raise --timeout"
 	}
 	return ""
 }

@@ -91,7 +91,7 @@ type Machine struct {
 	// the shard has another store.
 	filling, unswept, replaced signal.Wake
 	sweeping                   *sweeping
-	// kept estimates the bytes on disk that the last split has left to the shard.
+	// kept estimates the bytes on disk that the last split has left to the shard. It is 0 once the rest is swept out.
 	kept atomic.Int64
 	// written wakes those who wait for room in the cache.
 	written signal.Broadcast

@@ -65,9 +65,9 @@ func (m *Machine) Divide(id uint32) error {
 }
 
 // OwnBytes estimates how much of Bytes belongs to the slots of the shard. A machine that is opened in the middle of a sweep
-// does not know, and returns Bytes.
+// does not know, and returns Bytes. OwnBytes waits for no lock.
 func (m *Machine) OwnBytes() int64 {
-	if kept := m.kept.Load(); kept > 0 && m.shard.Unswept() {
+	if kept := m.kept.Load(); kept > 0 {
 		return min(kept, m.Bytes())
 	}
 	return m.Bytes()
@@ -90,7 +90,7 @@ func (m *Machine) sweepSome() <-chan time.Time {
 	if wait := m.sweeping.begin(); wait > 0 {
 		return time.After(wait)
 	}
-	start := time.Now()
+	start, kept := time.Now(), m.kept.Load()
 	more, err := m.shard.Sweep()
 	switch pause := m.sweeping.end(time.Since(start)); {
 	case err != nil:
@@ -99,5 +99,6 @@ func (m *Machine) sweepSome() <-chan time.Time {
 	case more:
 		return time.After(pause)
 	}
+	m.kept.CompareAndSwap(kept, 0) // unless another split has come meanwhile
 	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/spexio/spex/fsm"
 )
 
 func TestMachinesSweepInTurnsAndNotDuringSplits(t *testing.T) {
@@ -25,5 +27,19 @@ func TestMachinesSweepInTurnsAndNotDuringSplits(t *testing.T) {
 		s.delay()
 		s.end(0)
 		wantWait("after a split during a step", sweepDelay)
+	})
+}
+
+func TestAllBytesAreOwnOnceNothingIsLeftToSweep(t *testing.T) {
+	use(t, options(t), func(m *Machine) {
+		apply(t, m, 5, fsm.LevelDisk)
+		must(t, m.Checkpoint(t.Context()))
+		m.kept.Store(1)
+		if own := m.OwnBytes(); own != 1 {
+			t.Errorf("before the sweep, %d of %d bytes are own", own, m.Bytes())
+		}
+		if next := m.sweepSome(); next != nil || m.OwnBytes() <= 1 {
+			t.Errorf("after the sweep, %d of %d bytes are own", m.OwnBytes(), m.Bytes())
+		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -66,7 +67,10 @@ func NewMeter(log *slog.Logger, onEntry func(time.Duration)) *Meter {
 func (m *Meter) BeginEntry() { m.entry = entry{began: time.Now()} }
 
 // BeginCommands is called when the instances of the entry have been read.
-func (m *Meter) BeginCommands() { m.entry.elapsed = time.Since(m.entry.began) }
+func (m *Meter) BeginCommands() {
+	failpoint.Hit("effort/applying")
+	m.entry.elapsed = time.Since(m.entry.began)
+}
 
 // EndCommand is called after each command, with the specification and the number of steps of its instance.
 func (m *Meter) EndCommand(cmd *statev1.Command, spec string, steps uint64) {

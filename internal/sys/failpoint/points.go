@@ -55,6 +55,7 @@ var points = []Point{
 	{Name: "shard/proposed", Window: "The leader has handed a batch to Raft and has no answer: the entry may be on no disk, on some, or committed."},
 	{Name: "store/logs-write", Window: "Entries are about to be written to a log; none is. An error here is a failed disk.", Fallible: true},
 	{Name: "store/logs-durable", Window: "Entries are on this node's disk; its Raft does not know. On a leader, followers sync at the same time and may have them; on a follower, the leader does not count them."},
+	{Name: "effort/applying", Window: "A replica of a shard has begun an entry and holds the lock of its machine; no command is applied."},
 	{Name: "shard/applied-before-reply", Window: "A batch is committed and applied on the leader; no waiting caller has an answer."},
 	{Name: "cluster/verdict-before-propose", Window: "Verdicts are computed; they are not proposed."},
 	{Name: "cluster/deadline-before-propose", Window: "Deadlines of instances have passed and the leader has noticed it; the timeouts and prunes are not proposed."},

@@ -124,7 +124,8 @@ var guides = map[string]guide{
 	ShardSilent: {
 		task: taskWait, group: groupCluster, unit: "shard",
 		title: "shards did not respond", clause: "{amount} did not respond",
-		advice: "Run 'spex cluster status' to see which nodes are down.", more: "Until all shards respond, the list may lack deviations.",
+		advice: "Run 'spex cluster status' to see which are down or behind.",
+		more:   "Until all shards respond, the list may lack deviations.",
 	},
 	OldCatalog: {
 		task: taskWait, group: groupCluster,

@@ -81,6 +81,13 @@ groups:
           summary: "Spex: the replica of group {{ $labels.group }} on {{ $labels.instance }} has stopped permanently"
           description: "Read the server log. If it names an unknown entry, upgrade the node. If it reports damage, check the disk."
           runbook_url: https://github.com/spexio/spex/blob/main/docs/runbook.md#a-replica-has-halted
+      - alert: SpexReplicaStalled
+        expr: spex_group_stalled == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Spex: the replica of group {{ $labels.group }} on {{ $labels.instance }} applies nothing"
+          description: "'spex cluster status' and the server log say what it waits for. Restart no other node meanwhile."
+          runbook_url: https://github.com/spexio/spex/blob/main/docs/runbook.md#a-replica-applies-nothing
       - alert: SpexReplicaLags
         # Far behind, or behind what another replica had two minutes ago. The second also holds when the leader cannot be asked.
         expr: |

@@ -112,6 +112,8 @@ tests:
       - {series: 'spex_group_applied_index{instance="n3", group="1"}', values: "100x20"}
       - {series: 'spex_group_lag_entries{instance="n4", group="1"}', values: "6000x20"}
       - {series: 'spex_group_halted{instance="n3", group="1"}', values: "0 1x20"}
+      - {series: 'spex_group_stalled{instance="n1", group="1"}', values: "0x20"}
+      - {series: 'spex_group_stalled{instance="n2", group="0"}', values: "0 1 1 0x17"}
       - {series: 'spex_clock_offset_seconds{instance="n1"}', values: "-7x20"}
       - {series: 'spex_log_time_ahead_seconds{instance="n1"}', values: "0x20"}
       - {series: 'spex_log_time_ahead_seconds{instance="n2"}', values: "0x4 7200x15"}
@@ -121,6 +123,9 @@ tests:
       - {eval_time: 4m, alertname: SpexReplicaLags, exp_alerts: []}
       - {eval_time: 10m, alertname: SpexReplicaLags, exp_alerts: [{exp_labels: {severity: warning, instance: n3, group: "1"}, exp_annotations: {summary: "Spex: the replica of group 1 on n3 is 800 entries behind"}}, {exp_labels: {severity: warning, instance: n4, group: "1"}, exp_annotations: {summary: "Spex: the replica of group 1 on n4 is 6000 entries behind"}}]}
       - {eval_time: 1m, alertname: SpexReplicaHalted, exp_alerts: [{exp_labels: {severity: critical, instance: n3, group: "1"}, exp_annotations: {summary: "Spex: the replica of group 1 on n3 has stopped permanently"}}]}
+      - {eval_time: 0m, alertname: SpexReplicaStalled, exp_alerts: []}
+      - {eval_time: 1m, alertname: SpexReplicaStalled, exp_alerts: [{exp_labels: {severity: critical, instance: n2, group: "0"}, exp_annotations: {summary: "Spex: the replica of group 0 on n2 applies nothing"}}]}
+      - {eval_time: 3m, alertname: SpexReplicaStalled, exp_alerts: []}
       - {eval_time: 6m, alertname: SpexClockOff, exp_alerts: [{exp_labels: {severity: warning, instance: n1}, exp_annotations: {summary: "Spex: the clock of n1 is off by 7s"}}]}
       - {eval_time: 4m, alertname: SpexLogTimeAhead, exp_alerts: []}
       - {eval_time: 8m, alertname: SpexLogTimeAhead, exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "Spex: the time in the Raft log is 2h 0m 0s ahead of the clocks, so no deadline passes and writes may fail"}}]}

@@ -2851,7 +2851,9 @@ type GroupStatus struct {
 	// On the replica that Raft has elected: the members that do not keep up with it.
 	Laggards []*Laggard `protobuf:"bytes,812,rep,name=laggards,proto3" json:"laggards,omitempty"`
 	// The replica gives no vote, since it was deleted on its node and has not caught up again.
-	Abstains      bool `protobuf:"varint,813,opt,name=abstains,proto3" json:"abstains,omitempty"`
+	Abstains bool `protobuf:"varint,813,opt,name=abstains,proto3" json:"abstains,omitempty"`
+	// Set while the replica has spent more than ten seconds on one entry: a clause for people that says what it waits for.
+	Stalled       string `protobuf:"bytes,814,opt,name=stalled,proto3" json:"stalled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3031,6 +3033,13 @@ func (x *GroupStatus) GetAbstains() bool {
 		return x.Abstains
 	}
 	return false
+}
+
+func (x *GroupStatus) GetStalled() string {
+	if x != nil {
+		return x.Stalled
+	}
+	return ""
 }
 
 // Laggard is a member of a group that does not keep up with its leader.
@@ -3996,7 +4005,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05Links\x12\x16\n" +
 	"\x06direct\x18\x01 \x03(\tR\x06direct\x12\x1c\n" +
 	"\tunreached\x18\x02 \x03(\tR\tunreached\x12%\n" +
-	"\x0ecatalog_leader\x18\x03 \x01(\tR\rcatalogLeader\"\x89\x05\n" +
+	"\x0ecatalog_leader\x18\x03 \x01(\tR\rcatalogLeader\"\xa4\x05\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
@@ -4022,7 +4031,8 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"stateBytes\x12$\n" +
 	"\runswept_bytes\x18\xab\x06 \x01(\x04R\funsweptBytes\x122\n" +
 	"\blaggards\x18\xac\x06 \x03(\v2\x15.spex.peer.v1.LaggardR\blaggards\x12\x1b\n" +
-	"\babstains\x18\xad\x06 \x01(\bR\babstains\"E\n" +
+	"\babstains\x18\xad\x06 \x01(\bR\babstains\x12\x19\n" +
+	"\astalled\x18\xae\x06 \x01(\tR\astalled\"E\n" +
 	"\aLaggard\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12\x14\n" +
