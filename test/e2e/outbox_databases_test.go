@@ -51,6 +51,30 @@ func startOutboxServer(t testing.TB, setUp string) *outboxServer {
 	return s
 }
 
+// startPrimary starts a server that can have replicas. PostgreSQL can also be the source of a mapping.
+func startPrimary(t *testing.T, setUp string) *outboxServer {
+	s := &outboxServer{}
+	if setUp == "postgres" {
+		s.postgres = startPostgres(t, "timezone=Asia/Kathmandu")
+		s.addr = "127.0.0.1:" + s.postgres.Port
+	} else {
+		server, err := mysqltest.NewPrimary(map[string]mysqltest.Product{"mariadb": mysqltest.MariaDB, "mysql": mysqltest.MySQL}[setUp])
+		if errors.Is(err, mysqltest.ErrNotInstalled) {
+			t.Skip("NOT TESTED:", err)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(server.Close)
+		s.mysql, s.addr = server, server.Addr
+	}
+	createUser := s.pick("create user relay password 'secret'", "create user relay identified by 'secret'")
+	if err := s.script(s.pick("postgres", "mysql"), createUser); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
 func (s *outboxServer) startMySQL(t testing.TB, product mysqltest.Product, options ...string) error {
 	server, err := mysqltest.New(product, append(options, "--default-time-zone=-07:00")...)
 	if err != nil {
@@ -154,6 +178,20 @@ func (s *outboxServer) newDatabase(t testing.TB) *outboxDatabase {
 	t.Cleanup(func() { _ = db.Close() })
 	d.db = db
 	return d
+}
+
+// startReplica returns an asynchronous replica that has all commits so far.
+func (d *outboxDatabase) startReplica() *outboxServer {
+	if d.mysql != nil {
+		replica, err := d.mysql.Replica()
+		d.must(err)
+		d.tb.Cleanup(replica.Close)
+		return &outboxServer{mysql: replica, addr: replica.Addr}
+	}
+	replica, err := d.postgres.Standby()
+	d.must(err)
+	d.tb.Cleanup(replica.Close)
+	return &outboxServer{postgres: replica, addr: "127.0.0.1:" + replica.Port}
 }
 
 // recreate replaces the database by an empty one, with options for CREATE DATABASE.

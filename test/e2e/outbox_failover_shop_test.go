@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -13,8 +12,6 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
-
-	"github.com/spexio/spex/internal/testkit/mysqltest"
 )
 
 // The driver would log each attempt to reach a crashed server.
@@ -37,19 +34,7 @@ type department struct {
 // open starts the database and the relay. The scene has none yet.
 func (d *department) open(s outboxScene, setUp string) {
 	d.outboxScene = &s
-	server := &outboxServer{}
-	if setUp == "mariadb" {
-		primary, err := mysqltest.NewPrimary()
-		if errors.Is(err, mysqltest.ErrNotInstalled) {
-			s.Skip("NOT TESTED:", err)
-		}
-		s.must(err)
-		s.Cleanup(primary.Close)
-		s.must(primary.Exec("mysql", "create user relay identified by 'secret'"))
-		server.mysql, server.addr = primary, primary.Addr
-	} else {
-		server = startOutboxServer(s.T, setUp)
-	}
+	server := startPrimary(s.T, setUp)
 	d.primary.Store(server.addr)
 	server.addr = s.forwardTo(s.Context(), func() string { return d.primary.Load().(string) })
 	s.outboxDatabase = server.newDatabase(s.T)
@@ -61,20 +46,6 @@ func (d *department) open(s outboxScene, setUp string) {
 	}
 	s.spex.start(d.relay)
 	s.Cleanup(func() { d.relay.Kill() })
-}
-
-// startReplica returns an asynchronous replica that has all commits so far.
-func (d *department) startReplica() *outboxServer {
-	if d.mysql != nil {
-		replica, err := d.mysql.Replica()
-		d.must(err)
-		d.Cleanup(replica.Close)
-		return &outboxServer{mysql: replica, addr: replica.Addr}
-	}
-	replica, err := d.postgres.Standby()
-	d.must(err)
-	d.Cleanup(replica.Close)
-	return &outboxServer{postgres: replica, addr: "127.0.0.1:" + replica.Port}
 }
 
 func (d *department) cutOff(replica *outboxServer) {

@@ -147,16 +147,23 @@ func (s *outboxScene) forward(ctx context.Context, to string) string {
 
 // forwardTo is forward for a target that may change between connections.
 func (s *outboxScene) forwardTo(ctx context.Context, target func() string) string {
+	return s.intercept(ctx, target, pass, pass)
+}
+
+// pass copies one direction of a connection until it ends.
+func pass(to, from net.Conn) {
+	_, _ = io.Copy(to, from)
+	_ = to.Close()
+}
+
+// intercept is forwardTo with functions in the place of pass, for the two directions of each connection.
+func (s *outboxScene) intercept(ctx context.Context, target func() string, requests, responses func(to, from net.Conn)) string {
 	listener, err := net.Listen("tcp", freePorts(s.T, 1)[0])
 	s.must(err)
 	var running sync.WaitGroup
 	s.Cleanup(running.Wait)
 	closeLater := func(c io.Closer) { context.AfterFunc(ctx, func() { _ = c.Close() }) }
 	closeLater(listener)
-	pass := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from)
-		_ = to.Close()
-	}
 	running.Go(func() {
 		for {
 			in, err := listener.Accept()
@@ -170,8 +177,8 @@ func (s *outboxScene) forwardTo(ctx context.Context, target func() string) strin
 			}
 			closeLater(in)
 			closeLater(out)
-			running.Go(func() { pass(in, out) })
-			running.Go(func() { pass(out, in) })
+			running.Go(func() { responses(in, out) })
+			running.Go(func() { requests(out, in) })
 		}
 	})
 	return listener.Addr().String()

@@ -73,6 +73,9 @@ func TestOutbox(t *testing.T) {
 		{"stopped-relay", (*outboxScene).stoppedRelay, ""},
 		{"standby", (*outboxScene).standby, "pgbouncer"},
 		{"cut-off-relay", (*outboxScene).cutOffRelay, ""},
+		{"stalled-relay", (*outboxScene).stalledRelay, ""},
+		{"idle-relay", (*outboxScene).idleRelay, ""},
+		{"relay-of-waiting-rows", (*outboxScene).relayOfWaitingRows, ""},
 		{"rollout-waits", (*outboxScene).rolloutWaits, ""},
 		{"spex-restore", (*outboxScene).spexRestore, ""},
 		{"drill-waits", (*outboxScene).drillWaits, ""},
@@ -161,10 +164,15 @@ type outboxRelay struct {
 func (s *outboxScene) startRelay() outboxRelay { return s.startRelayOf("spex_outbox") }
 
 func (s *outboxScene) startRelayOf(table string, flags ...string) outboxRelay {
+	return s.startIngest(s.spex.env, append([]string{"--outbox", table}, flags...)...)
+}
+
+// startIngest starts `spex ingest` for any source.
+func (s *outboxScene) startIngest(env []string, args ...string) outboxRelay {
 	s.relays++
 	listen := freePorts(s.T, 1)[0]
-	args := append([]string{"ingest", "--outbox", table, "--metrics-listen", listen}, flags...)
-	process := &node{name: fmt.Sprint("relay-", s.relays), binary: s.program, env: s.spex.env, args: args}
+	args = append([]string{"ingest", "--metrics-listen", listen}, args...)
+	process := &node{name: fmt.Sprint("relay-", s.relays), binary: s.program, env: env, args: args}
 	s.spex.start(process)
 	s.Cleanup(process.Kill)
 	return outboxRelay{process, "http://" + listen}
@@ -195,12 +203,14 @@ func (s *outboxScene) awaitMetric(relay outboxRelay, name string, want int) {
 	s.await(fmt.Sprintf("%s of %s to be %d", name, relay.name, want), func() bool { return relay.metric(name) == want })
 }
 
+func (r outboxRelay) readyz() int {
+	status, _ := fetchPage(r.url + "/readyz")
+	return status
+}
+
 func (s *outboxScene) awaitReadyz(relay outboxRelay, want int) {
 	s.Helper()
-	s.await(fmt.Sprintf("/readyz of %s to be %d", relay.name, want), func() bool {
-		status, _ := fetchPage(relay.url + "/readyz")
-		return status == want
-	})
+	s.await(fmt.Sprintf("/readyz of %s to be %d", relay.name, want), func() bool { return relay.readyz() == want })
 }
 
 // deliver inserts rows, and waits until no row waits.
