@@ -124,4 +124,5 @@ func (s *session) identify(ctx context.Context) (table identity, name string, er
 	return identity{found[0][0], fmt.Sprintf("%08x", uint32(place))}, strings.TrimPrefix(found[0][1], nameText), nil
 }
 
-var errOwnRowHidden = errors.New("the relay cannot see its own row: look for a policy or a trigger on the table")
+var errOwnRowHidden = errors.New("the relay cannot see its own row: look for a policy or a trigger on the table, " +
+	"or for a proxy that sends reads to a replica, since Spex needs the primary")
