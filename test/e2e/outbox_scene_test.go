@@ -73,6 +73,7 @@ func TestOutbox(t *testing.T) {
 		{"stopped-relay", (*outboxScene).stoppedRelay, ""},
 		{"standby", (*outboxScene).standby, "pgbouncer"},
 		{"cut-off-relay", (*outboxScene).cutOffRelay, ""},
+		{"locked-outbox", (*outboxScene).lockedOutbox, ""},
 		{"stalled-relay", (*outboxScene).stalledRelay, ""},
 		{"idle-relay", (*outboxScene).idleRelay, ""},
 		{"relay-of-waiting-rows", (*outboxScene).relayOfWaitingRows, ""},

@@ -89,6 +89,23 @@ func (s *outboxScene) stalledRelay() {
 	s.wantRelieved("a", "stalled-1", "stalled-2")
 }
 
+// lockedOutbox: a transaction has locked all rows, so that the relay's statements hang.
+func (s *outboxScene) lockedOutbox() {
+	relay := s.startRelay()
+	s.deliver(orderRows("a")...)
+	tx, err := s.db.BeginTx(s.Context(), nil)
+	s.must(err)
+	_, err = tx.Exec("update spex_outbox set refused = 'locked' where n = -1")
+	s.must(err)
+	s.insert(orderRows("b")...)
+	s.awaitReadyz(relay, http.StatusServiceUnavailable)
+	s.awaitWarning(relay, "look for a lock")
+	s.must(tx.Rollback())
+	s.deliver()
+	s.awaitReadyz(relay, http.StatusOK)
+	s.wantShipped("a", "b")
+}
+
 // wantLeaseKept starts a standby, and watches the holder for longer than a relay may stall.
 func (s *outboxScene) wantLeaseKept(holder outboxRelay) {
 	s.Helper()

@@ -63,6 +63,31 @@ func TestOutboxSwitchoverIsNotAReadOnlyRole(t *testing.T) {
 	s.awaitReadyz(ingest, http.StatusOK)
 }
 
+// A role that may write all the same hides the switchover until the name has moved.
+func TestOutboxSwitchoverWithAnExemptRole(t *testing.T) {
+	t.Parallel()
+	skipIfShort(t)
+	for _, name := range []string{"postgres/relay", "postgres/table"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSwitchover(t, name)
+			s.exec("alter role relay set default_transaction_read_only = off")
+			replica := s.startReplica()
+			var named atomic.Value
+			named.Store(s.addr)
+			ingest := s.follow(s.forwardTo(t.Context(), func() string { return named.Load().(string) }), "")
+			s.awaitWarning(ingest, "cannot see whether this server is read-only")
+			s.handOver(replica)
+			named.Store(replica.addr)
+			if s.mapping != "" {
+				s.awaitUnchecked("source_lost")
+				s.await("the new slot", func() bool { return strings.Contains(s.logOf(ingest), "the gap is closed") })
+			}
+			s.wantFaultFound()
+		})
+	}
+}
+
 // A switchover is a shop whose steps Spex reads from its outbox, or from its table of orders.
 type switchover struct {
 	*outboxScene

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
+	"github.com/spexio/spex/internal/ingest/postgres"
 	"github.com/spexio/spex/internal/ingest/source"
 )
 
@@ -25,12 +27,15 @@ type lease struct {
 	sink        source.Receiver
 	destination source.Destination
 	holder      string
+	log         *slog.Logger
 	// held may be read by any goroutine.
 	held atomic.Bool
 	// taken is set once this copy has held it.
 	taken bool
 	// primary has the dialect.server that takes the writes of the lease. Any goroutine may read it.
 	primary atomic.Value
+	// probed is when probe has last looked for another primary.
+	probed time.Time
 }
 
 // follower returns a session that works only on the server of the lease.
@@ -45,6 +50,9 @@ func (l *lease) renew(ctx context.Context, keep bool) error {
 	own, err := l.claim(ctx, keep)
 	l.held.Store(err == nil && own.holder == l.holder)
 	l.taken = l.taken || l.held.Load()
+	if err == nil && own.writes == source.WritesMaybe {
+		l.probe(ctx)
+	}
 	if own.holder != l.holder && own.destination != "" && own.destination != l.destination.String() {
 		return fmt.Errorf("another relay delivers this outbox to the cluster and namespace %s: stop that relay, or use another table", own.destination)
 	}
@@ -115,19 +123,37 @@ func (l *lease) read(ctx context.Context) (own label, found bool, err error) {
 // label reads the relay's own row. On a read-only server it fails, and the next statement connects again.
 func (s *session) label(ctx context.Context) (own label, found bool, err error) {
 	rows, err := s.run(ctx, "select own.id, own.step, %s, own.n, %s from (select 1 as one) as anyway left join %s as own on own.n = %d",
-		s.server, s.readOnly, s.quoted, ownRow)
+		s.server, s.takesWrites, s.quoted, ownRow)
 	if err != nil {
 		return label{}, false, err
 	}
-	own, found = labelOf(rows[0]), rows[0][3] != ""
-	if isReadOnly := rows[0][4] == "1"; isReadOnly {
+	own = labelOf(rows[0])
+	own.writes = source.TakesWrites(rows[0][4])
+	if err := s.checkServer(own.server); err != nil {
+		return label{}, false, err
+	}
+	if own.writes == source.WritesNo {
 		s.close()
 		return label{}, false, source.ErrReadOnly
 	}
-	if err := s.checkServer(own.server); err != nil || !found {
-		return label{}, false, err
+	return own, rows[0][3] != "", nil
+}
+
+// probeEvery is how often a relay that cannot tell whether its server is read-only looks for another primary.
+const probeEvery = 5 * time.Second
+
+// probe is for such a relay. If new connections lead to another primary, the next statement goes there.
+func (l *lease) probe(ctx context.Context) {
+	if time.Since(l.probed) < probeEvery {
+		return
 	}
-	return own, true, nil
+	if l.probed.IsZero() {
+		l.log.Warn(postgres.UnsureWarning)
+	}
+	if s := l.session; s.hasMoved(ctx, s.conn) {
+		s.close()
+	}
+	l.probed = time.Now()
 }
 
 // release lets another copy take over at once. If that fails, the lease ends by itself.

@@ -10,13 +10,13 @@ import (
 )
 
 // A routedConnection has one server for plain reads, and one for locking reads. It answers as for the relay's own row.
-type routedConnection struct{ reader, writer, readOnly string }
+type routedConnection struct{ reader, writer, takesWrites string }
 
 func (c routedConnection) run(_ context.Context, statement string) ([][]string, error) {
 	if strings.HasSuffix(statement, "for update") {
 		return [][]string{{c.writer}}, nil
 	}
-	return [][]string{{"holder", ownText, c.reader, "-1", c.readOnly}}, nil
+	return [][]string{{"holder", ownText, c.reader, "-1", c.takesWrites}}, nil
 }
 
 func (routedConnection) close() {}
@@ -28,14 +28,14 @@ func leaseAt(address *routedConnection) *lease {
 }
 
 func TestTheLeaseIsOnlyOnThePrimary(t *testing.T) {
-	primary := routedConnection{"new", "new", "0"}
+	primary := routedConnection{"new", "new", "yes"}
 	for name, tt := range map[string]struct {
 		first routedConnection
 		err   error
 	}{
-		"a former primary":               {routedConnection{"old", "old", "1"}, source.ErrReadOnly},
-		"reads from a read-only replica": {routedConnection{"replica", "new", "1"}, source.ErrReadOnly},
-		"reads from a writable replica":  {routedConnection{"replica", "new", "0"}, errSplit},
+		"a former primary":               {routedConnection{"old", "old", "no"}, source.ErrReadOnly},
+		"reads from a read-only replica": {routedConnection{"replica", "new", "no"}, source.ErrReadOnly},
+		"reads from a writable replica":  {routedConnection{"replica", "new", "yes"}, errSplit},
 	} {
 		t.Run(name, func(t *testing.T) {
 			address := tt.first
@@ -52,7 +52,7 @@ func TestTheLeaseIsOnlyOnThePrimary(t *testing.T) {
 }
 
 func TestOpenConnectionsFollowTheLeaseToAnotherServer(t *testing.T) {
-	address := routedConnection{"old", "old", "0"}
+	address := routedConnection{"old", "old", "yes"}
 	l := leaseAt(&address)
 	follower := l.follower()
 	for i, step := range []struct {
@@ -60,7 +60,7 @@ func TestOpenConnectionsFollowTheLeaseToAnotherServer(t *testing.T) {
 		address, lease string
 		err            error
 	}{{"old", "old", nil}, {"new", "old", nil}, {"new", "new", errOvertaken}, {"old", "new", errOvertaken}, {"new", "new", nil}} {
-		address = routedConnection{step.address, step.address, "0"}
+		address = routedConnection{step.address, step.address, "yes"}
 		l.primary.Store(step.lease)
 		if _, _, err := follower.label(t.Context()); !errors.Is(err, step.err) {
 			t.Errorf("step %d gives %v, want %v", i, err, step.err)

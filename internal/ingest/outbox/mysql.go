@@ -41,7 +41,7 @@ var mySQL = dialect{
 	server:       mysqlServer,
 	installation: mysqlServer,
 	// MariaDB 12 has words for the values of read_only.
-	readOnly: "(concat(@@read_only) not in ('0', 'OFF') or @@innodb_read_only)",
+	takesWrites: "if(concat(@@read_only) not in ('0', 'OFF') or @@innodb_read_only, 'no', 'yes')",
 
 	findWriters: func(string) string { return "set transaction isolation level read uncommitted" },
 }

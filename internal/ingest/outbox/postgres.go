@@ -38,7 +38,7 @@ END $$;
 
 	server:       postgresMicros("pg_postmaster_start_time()"),
 	installation: "(select system_identifier from pg_control_system())",
-	readOnly:     "(" + postgres.TakesWritesSQL + " = 'no')::int",
+	takesWrites:  postgres.TakesWritesSQL,
 
 	findWriters: func(table string) string {
 		return fmt.Sprintf(`select %s, l.virtualtransaction from pg_database d
@@ -75,7 +75,15 @@ func postgresTable(url string) (Table, error) {
 		}
 		return postgresConnection{conn}, explainPostgres(err)
 	}
-	return Table{dialect: &postgresSQL, database: cmp.Or(config.Database, config.User), connect: connect}, nil
+	hasMoved := func(ctx context.Context, open connection) bool {
+		plain, ok := open.(postgresConnection)
+		if !ok { // a brief connection follows by itself
+			return false
+		}
+		moved, _ := postgres.HasMoved(ctx, config, plain.conn, tendEvery) // the next statement meets the error
+		return moved
+	}
+	return Table{dialect: &postgresSQL, database: cmp.Or(config.Database, config.User), connect: connect, hasMoved: hasMoved}, nil
 }
 
 // refusesParameter reports whether a login has failed for an unknown setting, a bad value, or a setting that no session may change.

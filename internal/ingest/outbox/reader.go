@@ -96,6 +96,7 @@ func (r *reader) forgetWaiting() {
 // poll delivers what has come since the last poll, and returns the pause that the database needs.
 func (r *reader) poll(ctx context.Context) (pause time.Duration, err error) {
 	if !r.lease.held.Load() {
+		r.session.close() // it would stay on a former primary
 		return 0, r.trail.leave(ctx)
 	}
 	if r.trail.round.Load() == 0 {

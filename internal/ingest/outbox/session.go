@@ -2,8 +2,10 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 )
 
 // A session connects when it has to, and again after each failure. It is for one goroutine at a time.
@@ -23,16 +25,22 @@ func (t Table) session() *session { return &session{Table: t} }
 // An idle timeout or a failover may have ended the connection since the last statement. So a statement that fails on a used connection
 // is repeated on a new connection, and must do no harm if it runs twice.
 func (s *session) run(ctx context.Context, format string, args ...any) ([][]string, error) {
+	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	statement := fmt.Sprintf(format, args...)
 	used := s.conn != nil
 	rows, err := s.attempt(ctx, statement)
 	if err != nil && used && ctx.Err() == nil {
-		return s.attempt(ctx, statement)
+		rows, err = s.attempt(ctx, statement)
+	}
+	if err != nil && used && time.Since(began) >= answerTime {
+		return nil, errNoAnswer
 	}
 	return rows, err
 }
+
+var errNoAnswer = errors.New("the database does not answer the relay: look for a lock on the outbox or its rows, and at the network")
 
 func (s *session) attempt(ctx context.Context, statement string) ([][]string, error) {
 	if s.conn == nil {

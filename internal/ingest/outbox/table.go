@@ -28,8 +28,8 @@ type dialect struct {
 	now    string
 	// server is an expression that changes with a failover, and installation one that differs between unrelated servers.
 	server, installation string
-	// readOnly is an expression that is 1 if the server takes no writes of services, whatever the relay's own user may do.
-	readOnly string
+	// takesWrites is an expression for the source.TakesWrites of the server, whatever the relay's own user may do.
+	takesWrites string
 	// unlessThere ends an insert that does nothing if its key exists.
 	unlessThere string
 	// deleteRows begins a deletion from the table o. byKey, behind a table, keeps a change away from the rows of open transactions.
@@ -79,6 +79,8 @@ type Table struct {
 	*dialect
 	name, quoted, database string
 	connect                func(context.Context) (connection, error)
+	// hasMoved reports whether new connections lead to another primary than one that is open. It is for source.WritesMaybe.
+	hasMoved func(context.Context, connection) bool
 }
 
 // NewTable checks the name of a table and a connection string. No error quotes the string.

@@ -26,6 +26,8 @@ type label struct {
 	holder, text, server string
 	destination          string
 	round                uint64
+	// writes is set only by session.label.
+	writes source.TakesWrites
 }
 
 // labelOf takes the id and the step of the row, and dialect.server.

@@ -8,35 +8,30 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/spexio/spex/internal/ingest/source"
 )
 
-// The values of TakesWritesSQL.
-const (
-	writesYes = "yes"
-	// writesMaybe: sessions are read-only by default, but a setting of this one hides that of the server, or a role or a subscription
-	// may write all the same.
-	writesMaybe = "maybe"
-	writesNo    = "no"
-)
+// TakesWritesSQL is an expression that says whether the server takes the writes of an application. It also sees a setting of the
+// database that is newer than the connection. It is unsure if a setting of the session's own role or connection string hides that of
+// the server, and on a subscriber, which gets changes although it is read-only.
+const TakesWritesSQL = `(select case
+    when pg_is_in_recovery() then 'no'
+    when is_own and not (session_is_read_only and database_is_read_only) then 'maybe'
+    when not (session_is_read_only or database_is_read_only) then 'yes'
+    when exists (select from pg_subscription where subenabled and subdbid = db) then 'maybe'
+    else 'no' end
+  from (
+    select d.oid as db, s.setting::bool as session_is_read_only, s.source in ('user', 'database user', 'client', 'session') as is_own,
+      exists (select from pg_db_role_setting
+        where setrole = 0 and setdatabase = d.oid and setconfig::text ~* 'default_transaction_read_only=(on|t|y|1)') as database_is_read_only
+    from pg_settings s, pg_database d
+    where s.name = 'default_transaction_read_only' and d.datname = current_database()) as found)`
 
-// TakesWritesSQL is an expression that says whether the server takes the writes of an application: yes, maybe or no. It also sees a
-// setting of the database that is newer than the connection.
-const TakesWritesSQL = `(case
-  when pg_is_in_recovery() then 'no'
-  when not current_setting('default_transaction_read_only')::bool and not exists (
-    select from pg_db_role_setting join pg_database d on d.oid = setdatabase
-    where setrole = 0 and datname = current_database() and setconfig::text ~* 'default_transaction_read_only=(on|t|y|1)') then 'yes'
-  when exists (
-    select from pg_settings
-    where name = 'default_transaction_read_only' and source in ('user', 'database user', 'client', 'session')) then 'maybe'
-  when exists (
-    select from pg_db_role_setting left join pg_database d on d.oid = setdatabase
-    where setrole <> 0 and coalesce(datname = current_database(), true)
-      and setconfig::text ~* 'default_transaction_read_only=(of|f|n|0)') then 'maybe'
-  when exists (
-    select from pg_subscription s join pg_database d on d.oid = s.subdbid
-    where s.subenabled and datname = current_database()) then 'maybe'
-  else 'no' end)`
+// UnsureWarning is for a source whose TakesWritesSQL is source.WritesMaybe.
+const UnsureWarning = "Spex cannot see whether this server is read-only, since its own role or connection string sets " +
+	"default_transaction_read_only, or since it is a subscriber. After a planned switchover, it takes the former primary for idle " +
+	"until the connection string leads to the new one. If you can, remove that setting from the role and the connection string"
 
 // otherHostTime is how long a further host may take once one has answered.
 const otherHostTime = 5 * time.Second
@@ -45,8 +40,7 @@ const otherHostTime = 5 * time.Second
 type standing struct {
 	// started is the time at which the server has started. It tells servers apart.
 	started string
-	// writes is a value of TakesWritesSQL.
-	writes string
+	writes  source.TakesWrites
 	// timeline has eight hexadecimal digits, and grows with each promotion. It is set only where hosts are compared.
 	timeline string
 }
@@ -57,13 +51,13 @@ func standingOf(ctx context.Context, conn *pgconn.PgConn) (standing, error) {
 	if err != nil {
 		return standing{}, fmt.Errorf("ask whether the server takes writes: %w", err)
 	}
-	return standing{started: string(row[0]), writes: string(row[1])}, nil
+	return standing{started: string(row[0]), writes: source.TakesWrites(row[1])}, nil
 }
 
 // standingAmongHosts is standingOf with the timeline, if only that can tell a former primary from the present one.
 func standingAmongHosts(ctx context.Context, conn *pgconn.PgConn) (standing, error) {
 	s, err := standingOf(ctx, conn)
-	if err != nil || s.writes != writesMaybe {
+	if err != nil || s.writes != source.WritesMaybe {
 		return s, err
 	}
 	if row, err := simpleRow(ctx, conn, "select left(pg_walfile_name(pg_current_wal_lsn()), 8)"); err == nil { // a hosted server may refuse
@@ -77,7 +71,7 @@ func (s standing) outranks(other standing) bool {
 	if s.writes == other.writes {
 		return s.timeline > other.timeline
 	}
-	return s.writes == writesYes || other.writes == writesNo
+	return s.writes == source.WritesYes || other.writes == source.WritesNo
 }
 
 func simpleRow(ctx context.Context, conn *pgconn.PgConn, sql string) ([][]byte, error) {
@@ -104,7 +98,7 @@ func Connect(ctx context.Context, c *pgconn.Config) (*pgconn.PgConn, error) {
 	var bestStanding standing
 	var failures []error
 	for _, host := range hosts {
-		if bestStanding.writes == writesMaybe {
+		if bestStanding.writes == source.WritesMaybe {
 			host.ConnectTimeout = min(host.ConnectTimeout, otherHostTime)
 		}
 		conn, err := pgconn.ConnectConfig(ctx, host)
@@ -125,7 +119,7 @@ func Connect(ctx context.Context, c *pgconn.Config) (*pgconn.PgConn, error) {
 		default:
 			hangUp(conn)
 		}
-		if bestStanding.writes == writesYes {
+		if bestStanding.writes == source.WritesYes {
 			break
 		}
 	}
@@ -133,6 +127,29 @@ func Connect(ctx context.Context, c *pgconn.Config) (*pgconn.PgConn, error) {
 		return nil, errors.Join(failures...)
 	}
 	return best, nil
+}
+
+// HasMoved reports whether new connections lead to another primary than conn. It is for a source that cannot tell whether its server
+// is read-only. It fails only if conn does: that may outlast a password, for example.
+func HasMoved(ctx context.Context, c *pgconn.Config, conn *pgconn.PgConn, patience time.Duration) (bool, error) {
+	hasOneHost, ask := len(hostsOf(c)) == 1, standingAmongHosts
+	if hasOneHost {
+		ask = standingOf
+	}
+	own, err := ask(ctx, conn)
+	if err != nil {
+		return false, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	fresh, err := Connect(ctx, c)
+	if err != nil {
+		return false, nil
+	}
+	defer hangUp(fresh)
+	other, err := ask(ctx, fresh)
+	isOtherPrimary := err == nil && other.started != own.started && other.writes != source.WritesNo
+	return isOtherPrimary && (hasOneHost || other.outranks(own)), nil
 }
 
 // hostsOf returns a connection string for each host of another.

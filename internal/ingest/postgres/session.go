@@ -80,7 +80,6 @@ func (s *session) read(ctx context.Context) error {
 	working, stop := context.WithCancelCause(ctx)
 	var beside sync.WaitGroup
 	beside.Go(func() { stop(s.tendMemo(working)) })
-	beside.Go(func() { stop(s.watchAddress(working)) })
 	beside.Go(func() { s.watchStandbys(working) })
 	stop(s.readSlot(working, conn, sl))
 	beside.Wait()

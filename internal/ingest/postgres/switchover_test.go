@@ -38,23 +38,22 @@ func TestWhetherAServerTakesWrites(t *testing.T) {
 		sql              string
 		serverIsReadOnly bool
 		// open is the answer on a connection from before the change, and fresh that on a new one.
-		open, fresh string
+		open, fresh source.TakesWrites
 	}{
-		"as it comes":                 {"", false, writesYes, writesYes},
-		"the server":                  {"", true, writesNo, writesNo},
-		"the database":                {databaseReadOnly, false, writesNo, writesNo},
-		"another database":            {"alter database postgres set default_transaction_read_only = on", false, writesYes, writesYes},
-		"another role":                {"create role auditor; alter role auditor set default_transaction_read_only = on", false, writesYes, writesYes},
-		"the own role":                {roleReadOnly, false, writesYes, writesMaybe},
-		"the own role and the server": {roleReadOnly, true, writesNo, writesMaybe},
-		"all roles but one":           {exempt + databaseReadOnly, false, writesMaybe, writesMaybe},
-		"a needless exemption":        {exempt, false, writesYes, writesYes},
+		"as it comes":                   {"", false, source.WritesYes, source.WritesYes},
+		"the server":                    {"", true, source.WritesNo, source.WritesNo},
+		"the database":                  {databaseReadOnly, false, source.WritesNo, source.WritesNo},
+		"another database":              {"alter database postgres set default_transaction_read_only = on", false, source.WritesYes, source.WritesYes},
+		"another role":                  {"create role auditor; alter role auditor set default_transaction_read_only = on", false, source.WritesYes, source.WritesYes},
+		"the own role":                  {roleReadOnly, false, source.WritesYes, source.WritesMaybe},
+		"the own role and the server":   {roleReadOnly, true, source.WritesNo, source.WritesMaybe},
+		"all roles but one":             {exempt + databaseReadOnly, false, source.WritesNo, source.WritesNo},
+		"the own role and the database": {roleReadOnly + databaseReadOnly, false, source.WritesNo, source.WritesNo},
+		"all roles but the own":         {"alter role reader set default_transaction_read_only = off", true, source.WritesNo, source.WritesMaybe},
+		"a needless exemption":          {exempt, false, source.WritesYes, source.WritesYes},
 		"a subscriber": {
 			"create subscription s connection 'dbname=none' publication p with (connect = false); alter subscription s enable",
-			true, writesMaybe, writesMaybe,
-		},
-		"an exemption in another database": {
-			"create role shop; alter role shop in database postgres set default_transaction_read_only = off", true, writesNo, writesNo,
+			true, source.WritesMaybe, source.WritesMaybe,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -66,7 +65,7 @@ func TestWhetherAServerTakesWrites(t *testing.T) {
 				t.Cleanup(func() { hangUp(conn) })
 				return conn
 			}
-			writes := func(conn *pgconn.PgConn) string {
+			writes := func(conn *pgconn.PgConn) source.TakesWrites {
 				found, err := standingOf(t.Context(), conn)
 				must(t, err)
 				return found.writes
@@ -76,7 +75,7 @@ func TestWhetherAServerTakesWrites(t *testing.T) {
 			if tt.serverIsReadOnly {
 				f.makeReadOnly()
 			}
-			await(t, "the open connection to say "+tt.open, func() bool { return writes(open) == tt.open })
+			await(t, "the open connection to say "+string(tt.open), func() bool { return writes(open) == tt.open })
 			if got := writes(connect()); got != tt.fresh {
 				t.Errorf("a new connection says %s, want %s", got, tt.fresh)
 			}

@@ -10,6 +10,16 @@ import (
 var ErrReadOnly = errors.New("the database server is read-only, and Spex needs the primary: it connects again until it finds that. " +
 	"If no switchover is under way, let the connection string lead to the primary, and not to a proxy that sends reads to a replica")
 
+// TakesWrites says whether a database server takes the writes of an application.
+type TakesWrites string
+
+// The values of TakesWrites, as the SQL of each database gives them.
+const (
+	WritesYes   TakesWrites = "yes"
+	WritesMaybe TakesWrites = "maybe"
+	WritesNo    TakesWrites = "no"
+)
+
 // DatabaseOf returns the checksum for Record.Database, which is not 0. server identifies the server that has the database with this
 // name. Spex stores the result, so it must not change between releases.
 func DatabaseOf(server, name string) uint32 {
