@@ -122,8 +122,12 @@ func (l *lease) read(ctx context.Context) (own label, found bool, err error) {
 
 // label reads the relay's own row. On a read-only server it fails, and the next statement connects again.
 func (s *session) label(ctx context.Context) (own label, found bool, err error) {
+	takesWrites := s.takesWrites
+	if followsLease := s.primary != nil; followsLease && s.stopsWriters { // the question would slow down each page
+		takesWrites = "null"
+	}
 	rows, err := s.run(ctx, "select own.id, own.step, %s, own.n, %s from (select 1 as one) as anyway left join %s as own on own.n = %d",
-		s.server, s.takesWrites, s.quoted, ownRow)
+		s.server, takesWrites, s.quoted, ownRow)
 	if err != nil {
 		return label{}, false, err
 	}

@@ -39,6 +39,7 @@ END $$;
 	server:       postgresMicros("pg_postmaster_start_time()"),
 	installation: "(select system_identifier from pg_control_system())",
 	takesWrites:  postgres.TakesWritesSQL,
+	stopsWriters: true,
 
 	findWriters: func(table string) string {
 		return fmt.Sprintf(`select %s, l.virtualtransaction from pg_database d

@@ -30,6 +30,8 @@ type dialect struct {
 	server, installation string
 	// takesWrites is an expression for the source.TakesWrites of the server, whatever the relay's own user may do.
 	takesWrites string
+	// stopsWriters is set if a read-only server refuses the writes of all users. Then only the lease has to ask.
+	stopsWriters bool
 	// unlessThere ends an insert that does nothing if its key exists.
 	unlessThere string
 	// deleteRows begins a deletion from the table o. byKey, behind a table, keeps a change away from the rows of open transactions.
