@@ -66,7 +66,7 @@ func (n *Node) logStalls(ctx context.Context) {
 // shardFigures is what a status reports of the machine of a shard.
 type shardFigures struct {
 	stats fsm.Stats
-	// time is that of the last applied entry.
+	// time is when the leader dated the last entry that the machine has applied.
 	time time.Time
 }
 

@@ -37,7 +37,7 @@ func findCredentials(a *cli.App, target string, iam bool) (*credentials.Credenti
 // A role gets the machine's credentials, or says why there are none. credentials.Credentials calls it from one goroutine at a time.
 type role struct {
 	credentials.IAM
-	// status is that of the response to the last request, or 0 without one. The errors of IAM have it only as text.
+	// status is the HTTP status with which the last request for credentials was answered, or 0. The errors of IAM have it only as text.
 	status int
 }
 

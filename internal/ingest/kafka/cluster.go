@@ -117,7 +117,7 @@ type span struct {
 	start, end int64
 	// first is the first offset at or after some time, or else the end.
 	first int64
-	// epoch is that of the partition's leader, or -1.
+	// epoch grows whenever the partition gets another leader. It is -1 if the broker does not tell it.
 	epoch int32
 }
 
