@@ -76,7 +76,7 @@ func TestOutboxSwitchoverWithAnExemptRole(t *testing.T) {
 			var named atomic.Value
 			named.Store(s.addr)
 			ingest := s.follow(s.forwardTo(t.Context(), func() string { return named.Load().(string) }), "")
-			s.awaitWarning(ingest, "cannot see whether this server is read-only")
+			s.awaitWarning(ingest, "cannot see whether this server takes writes")
 			s.handOver(replica)
 			named.Store(replica.addr)
 			if s.mapping != "" {

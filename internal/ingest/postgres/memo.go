@@ -37,6 +37,8 @@ type memo struct {
 	Last        witness
 	// Open is set while more may have been read. Guarded is set if the server sent only what its standbys had.
 	Open, Guarded bool
+	// TookWrites is set once the database was seen without being read-only by default.
+	TookWrites bool `json:",omitempty"`
 
 	outline
 	// Seen is a place in the WAL before which the outline held. Mapping is the checksum of the mapping that went with it.

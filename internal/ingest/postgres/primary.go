@@ -28,10 +28,10 @@ const TakesWritesSQL = `(select case
     from pg_settings s, pg_database d
     where s.name = 'default_transaction_read_only' and d.datname = current_database()) as found)`
 
-// UnsureWarning is for a source whose TakesWritesSQL is source.WritesMaybe.
-const UnsureWarning = "Spex cannot see whether this server is read-only, since its own role or connection string sets " +
-	"default_transaction_read_only, or since it is a subscriber. After a planned switchover, it takes the former primary for idle " +
-	"until the connection string leads to the new one. If you can, remove that setting from the role and the connection string"
+// UnsureWarning is for a source that reads a server although TakesWritesSQL does not say yes.
+const UnsureWarning = "Spex cannot see whether this server takes writes, since default_transaction_read_only is set for Spex's own role " +
+	"or connection string, or has always been on. After a planned switchover, it takes the former primary for idle until the " +
+	"connection string leads to the new one. If you can, remove that setting"
 
 // otherHostTime is how long a further host may take once one has answered.
 const otherHostTime = 5 * time.Second
@@ -57,7 +57,7 @@ func standingOf(ctx context.Context, conn *pgconn.PgConn) (standing, error) {
 // standingAmongHosts is standingOf with the timeline, if only that can tell a former primary from the present one.
 func standingAmongHosts(ctx context.Context, conn *pgconn.PgConn) (standing, error) {
 	s, err := standingOf(ctx, conn)
-	if err != nil || s.writes != source.WritesMaybe {
+	if err != nil || s.writes == source.WritesYes {
 		return s, err
 	}
 	if row, err := simpleRow(ctx, conn, "select left(pg_walfile_name(pg_current_wal_lsn()), 8)"); err == nil { // a hosted server may refuse
@@ -98,7 +98,7 @@ func Connect(ctx context.Context, c *pgconn.Config) (*pgconn.PgConn, error) {
 	var bestStanding standing
 	var failures []error
 	for _, host := range hosts {
-		if bestStanding.writes == source.WritesMaybe {
+		if best != nil {
 			host.ConnectTimeout = min(host.ConnectTimeout, otherHostTime)
 		}
 		conn, err := pgconn.ConnectConfig(ctx, host)
@@ -148,7 +148,8 @@ func HasMoved(ctx context.Context, c *pgconn.Config, conn *pgconn.PgConn, patien
 	}
 	defer hangUp(fresh)
 	other, err := ask(ctx, fresh)
-	isOtherPrimary := err == nil && other.started != own.started && other.writes != source.WritesNo
+	isFormer := other.writes == source.WritesNo && own.writes != source.WritesNo
+	isOtherPrimary := err == nil && other.started != own.started && !isFormer
 	return isOtherPrimary && (hasOneHost || other.outranks(own)), nil
 }
 

@@ -80,6 +80,7 @@ func (s *session) resume(ctx context.Context) (slot, error) {
 	}
 	m.Run, m.System, m.Database, m.Version, m.Xid = s.id, s.system, s.DatabaseOID, s.Version, s.Xid
 	m.Timeline, m.Open, m.Guarded = s.timeline, true, s.Guarded
+	s.noteWrites(m)
 	if s.unfinished == nil {
 		s.accept(m, now)
 	}
@@ -148,6 +149,9 @@ func (m *memo) beginAnew(h history) {
 func (s *session) usableSlot(ctx context.Context, m *memo) (slot, error) {
 	slots, err := s.slots(ctx, s.db)
 	if err != nil {
+		return slot{}, err
+	}
+	if err := s.admitReadOnly(ctx, m, len(slots) > 0); err != nil {
 		return slot{}, err
 	}
 	if witness, ok := s.sink.(source.Witness); ok && len(slots) > 0 && !s.hadSlot {

@@ -62,6 +62,8 @@ type reader struct {
 	id         string
 	lastKeeper *keeper
 	forgetful  bool
+	// refusesReadOnly is set once a read-only server counts as a former primary: as a rule, when the database has taken writes.
+	refusesReadOnly atomic.Bool
 	// restored is when Spex was found to have lost steps, until the slot is dropped for that.
 	restored time.Time
 	// inSession is set once the present attempt has passed the checks, and advanced once it has made progress.
@@ -199,7 +201,7 @@ func (s *reader) attempt(ctx context.Context, sink source.Sink) error {
 func (s *reader) awaitTurn(ctx context.Context, d *db, sink source.Sink) (standing, error) {
 	var checked time.Time
 	for {
-		primary, err := d.checkPrimary(ctx)
+		primary, err := s.checkPrimary(ctx, d)
 		if err != nil {
 			return standing{}, err
 		}

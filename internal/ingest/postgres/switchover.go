@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -11,7 +12,8 @@ import (
 )
 
 // After a planned switchover, the former primary may stay up and answer, but get no further changes. Its silence must not count as
-// an idle database.
+// an idle database. But some primaries are always read-only by default, and only their application is exempt. So a mapping that has
+// never known its database in another way goes on reading it.
 
 // lastPolls is for how many polls a session may go on with a server that has become read-only, to read the rest of its slot.
 const lastPolls = 10
@@ -21,16 +23,49 @@ const probePatience = 2 * time.Second
 
 var errMoved = errors.New("the connection string leads to another server than before, as after a switchover")
 
-// checkPrimary fails with source.ErrReadOnly if the server takes no writes.
-func (d *db) checkPrimary(ctx context.Context) (standing, error) {
+// checkPrimary fails with source.ErrReadOnly if the server has stopped taking writes.
+func (s *reader) checkPrimary(ctx context.Context, d *db) (standing, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	found, err := standingOf(ctx, d.conn)
-	if found.writes == source.WritesNo {
-		return found, source.ErrReadOnly
+	switch {
+	case err != nil:
+	case found.writes != source.WritesNo:
+		s.refusesReadOnly.Store(true)
+	case s.refusesReadOnly.Load():
+		err = source.ErrReadOnly
 	}
 	return found, err
 }
+
+// exemptRolesSQL finds the roles that may write although the server or the database is read-only by default.
+const exemptRolesSQL = `
+select from pg_db_role_setting left join pg_database d on d.oid = setdatabase
+where setrole <> 0 and coalesce(datname = current_database(), true) and setconfig::text ~* 'default_transaction_read_only=(of|f|n|0)'`
+
+// admitReadOnly is for a run that has found its server read-only from the start. It fails with source.ErrReadOnly if an earlier run has
+// known the database to take writes, or if the mapping is new and no role may write. m is nil if Spex keeps no memos.
+func (s *session) admitReadOnly(ctx context.Context, m *memo, hasSlot bool) error {
+	if s.primary.writes != source.WritesNo {
+		return nil
+	}
+	admitted := hasSlot || m != nil && m.Run != ""
+	if !admitted {
+		exempt, err := query[struct{}](ctx, s.db, exemptRolesSQL)
+		if err != nil {
+			return fmt.Errorf("look for roles that may write: %w", err)
+		}
+		admitted = len(exempt) > 0
+	}
+	if admitted && (m == nil || !m.TookWrites) {
+		return nil
+	}
+	s.refusesReadOnly.Store(true)
+	return source.ErrReadOnly
+}
+
+// noteWrites has a memo remember for later runs that the database has taken writes.
+func (s *reader) noteWrites(m *memo) { m.TookWrites = m.TookWrites || s.refusesReadOnly.Load() }
 
 // connect opens a further connection, which must lead to the server of the session. A name may have several answers for a while.
 func (s *session) connect(ctx context.Context, replication bool) (*pgconn.PgConn, error) {
@@ -62,10 +97,10 @@ func (d *demotion) look(ctx context.Context, s *session, status *source.Status) 
 	if s.ReadOnly {
 		return nil
 	}
-	found, err := s.db.checkPrimary(ctx)
+	found, err := s.checkPrimary(ctx, s.db)
 	if !errors.Is(err, source.ErrReadOnly) {
 		d.polls = 0
-		if found.writes == source.WritesMaybe && time.Since(d.probed) >= s.tend {
+		if err == nil && found.writes != source.WritesYes && time.Since(d.probed) >= s.tend {
 			return d.probe(ctx, s)
 		}
 		return err
@@ -78,7 +113,7 @@ func (d *demotion) look(ctx context.Context, s *session, status *source.Status) 
 	return nil
 }
 
-// probe is for a session that cannot tell whether its server is read-only. It fails if new connections lead to another primary.
+// probe is for a session that cannot tell whether its server takes writes. It fails if new connections lead to another primary.
 func (d *demotion) probe(ctx context.Context, s *session) error {
 	s.warnOnce(UnsureWarning)
 	s.db.mu.Lock()

@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"net"
@@ -100,6 +101,49 @@ func TestTheRestOfTheSlotIsReadFromAReadOnlyServer(t *testing.T) {
 	await(t, "the end of the outage", func() bool { return r.now().Err == nil })
 	if r.now().Gaps != 0 {
 		t.Errorf("the status is %+v", r.now())
+	}
+}
+
+func TestOnlyAServerThatWasNeverKnownToTakeWritesIsReadWhileReadOnly(t *testing.T) {
+	const exempt = "create role shop; alter role shop set default_transaction_read_only = off;"
+	for name, tt := range map[string]struct {
+		sql string
+		// ranBefore is set if a run has read the server while it was writable, and isReleased if that run has noted nothing of it.
+		ranBefore, isReleased bool
+		reads                 bool
+	}{
+		"a new mapping":                        {},
+		"a new mapping, and an exempt role":    {sql: exempt, reads: true},
+		"a restart after a switchover":         {sql: exempt, ranBefore: true},
+		"a mapping that v0.7.0 has been using": {ranBefore: true, isReleased: true, reads: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, ownServer(t), threeRows+tt.sql)
+			if tt.ranBefore {
+				r := f.start()
+				f.settle()
+				r.stop()
+			}
+			if tt.isReleased {
+				for key, m := range f.memos {
+					m.Content = bytes.Replace(m.Content, []byte(`"TookWrites":true,`), nil, 1)
+					f.memos[key] = m
+				}
+			}
+			f.makeReadOnly()
+			r := f.start()
+			if !tt.reads {
+				await(t, "the refusal", func() bool { return errors.Is(r.now().Err, source.ErrReadOnly) })
+				return
+			}
+			f.settle()
+			f.awaitLog("cannot see whether this server takes writes")
+			f.sql("begin read write; update t set state = 'b' where id = 1; commit")
+			f.wantHistories("map[1:~a b 2:~a 3:~a]")
+			if outage := r.outage.Load(); outage != nil {
+				t.Errorf("the source was not read: %s", *outage)
+			}
+		})
 	}
 }
 

@@ -39,6 +39,7 @@ func (s *session) tendMemo(ctx context.Context) error {
 			}
 			return err
 		}
+		s.keeper.change(s.noteWrites)
 		if err := s.keeper.save(ctx); err != nil {
 			return err
 		}
