@@ -71,8 +71,7 @@ func (c *exactCall) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 			return v[i]
 		}
 	}
-	found, _ := frame.ResolveName(itself)
-	r := found.(*Record)
+	r := recordOf(frame)
 	if holds, compares := comparisons[c.function]; compares {
 		order := compare(v[0], v[1])
 		if i, ok := order.(types.Int); ok {

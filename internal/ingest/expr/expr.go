@@ -113,7 +113,9 @@ func compileIn(environment func() (*cel.Env, error), source string, want Result)
 	if root := x.tree.Expr(); want == Condition && root.Kind() == ast.CallKind && arithmetic[root.AsCall().FunctionName()] != nil {
 		return nil, &CompileError{"the value is a calculation, and must be true or false", "compare it with something"}
 	}
-	if x.program, err = env.Program(checked, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(exactly)); err != nil {
+	x.program, err = env.PlanProgram(withNullDefaults(x.tree),
+		cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(exactly), cel.CustomDecoratorV2(takingDefaults))
+	if err != nil {
 		return nil, &CompileError{Problem: err.Error()}
 	}
 	x.prepare(x.tree.Expr(), want)

@@ -18,7 +18,8 @@ import (
 type Record struct {
 	// JSON must be resolved: no object has equal keys.
 	JSON jsonrecords.Value
-	// Floating calculates in binary floating point, as releases up to 5a22e39 did. It shows what those have sent.
+	// Floating calculates in binary floating point and takes no default for null, as releases up to 5a22e39 did. It shows what those
+	// have sent.
 	Floating bool
 	// Remainder is set by a division of whole numbers that drops one, to a text such as "1999 / 100 gives 19".
 	Remainder string
@@ -32,6 +33,11 @@ type Record struct {
 
 // itself is the name under which a call finds its Record. No expression can have it.
 const itself = "@record"
+
+func recordOf(a cel.Activation) *Record {
+	found, _ := a.ResolveName(itself)
+	return found.(*Record)
+}
 
 type activation Record
 

@@ -179,3 +179,20 @@ func TestOnceNeedsTheValuesThatItNames(t *testing.T) {
 		t.Error(values)
 	}
 }
+
+// A source of rows writes SQL's NULL as null, and so is a key that leads to no row.
+func TestNullInJoinedRowsTakesTheDefault(t *testing.T) {
+	const data = `{fee: 'e.after.?fee.orValue(1)', tip: 'e.after.payment.?tip.orValue(2)', row: 'size(e.after.?payment.orValue({}))'}`
+	p := parsed(t, shopSource+shopKeys+`steps: [{spec: order, table: refunds, id: e.after.id, action: '"a"', data: `+data+"}]").NewMapper()
+	refund := &source.Record{JSON: `{"op":"c","source":{"schema":"public","table":"refunds"},"after":{"id":7,"payment_id":5,"fee":null}}`}
+	for want, payments := range map[string][]jsonrecords.Value{
+		"map[fee:1 row:2 tip:0]": {`{"id":5,"tip":0}`},
+		"map[fee:1 row:2 tip:2]": {`{"id":5,"tip":null}`},
+		"map[fee:1 row:0 tip:2]": nil,
+	} {
+		steps, err := p.MapJoined(refund, func(*Key, jsonrecords.Value) []jsonrecords.Value { return payments })
+		if err != nil || len(steps) != 1 || fmt.Sprint(steps[0].Data) != want {
+			t.Errorf("got %v, %v, want %s", steps, err, want)
+		}
+	}
+}
