@@ -42,6 +42,7 @@ func TestExpressions(t *testing.T) {
 		{`"customer" in meta && !("vip" in meta)`, true, ""},
 		{`has(meta.vip) && meta.vip == "yes"`, false, ""},
 		{`int(meta.amount) > 100`, true, ""},
+		{`double(meta.amount) > 100.0 && double(meta.amount + ".90") > 120.5`, true, ""},
 		{`meta.exists(k, meta[k] == "acme")`, true, ""},
 		{`meta.all(k, size(k) > 1)`, true, ""},
 		{`size(meta) == 2`, true, ""},

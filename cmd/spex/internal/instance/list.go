@@ -65,7 +65,7 @@ and instances with a step that has been held for that long.
     awaiting             the number of steps that are not checked yet
     off_model            it took a transition that is not expected
 
-You can use comparisons, arithmetic, conversions such as int(meta.amount), in, has, size,
+You can use comparisons, arithmetic, conversions such as double(meta.amount), in, has, size,
 startsWith, endsWith, contains, all, exists, exists_one, a ? b : c, and matches with a
 constant pattern. There is no map or filter. Write times as duration("2d12h") and
 timestamp("2026-01-01T00:00:00Z").
