@@ -92,7 +92,7 @@ func (p *trip) listedByLogCheck() map[string]uint64 {
 	}
 	out, err := p.try(p.Context(), args, cli.ExitNo)
 	p.must(err)
-	var result logs.MappingCheckJSON
+	var result logs.LogCheckJSON
 	p.must(json.Unmarshal(out, &result))
 	counts := map[string]uint64{}
 	for _, d := range result.Deviations {

@@ -33,8 +33,12 @@ const (
 
 // noteDropped counts and logs what the response to a step says about records that are not judged. The caller holds p.mu.
 func (p *Pipeline) noteDropped(it *item, r *spexv1.StepResponse) {
+	p.Export.noteEffect(it, r)
 	switch r.Effect {
 	case client.EffectOutOfOrder:
+		if p.Export != nil {
+			break
+		}
 		if p.sayOnce(noteOutOfOrder); p.badLog.Allow() {
 			args := []any{"place", it.place.String(), "instance", it.step.Id}
 			if it.step.EventTime != nil {

@@ -23,8 +23,8 @@ const (
 	detailRemapped = "Records were read before with another mapping, and count as they were mapped then. Use --read-again to judge them anew."
 )
 
-// countRecord gives a record that was mapped its fate. The caller holds p.mapMu.
-func (p *Pipeline) countRecord(r *source.Record, requests []*spexv1.TransitionRequest, failure error) {
+// countRecord gives a record that was mapped its fate, and returns that. The caller holds p.mapMu.
+func (p *Pipeline) countRecord(r *source.Record, requests []*spexv1.TransitionRequest, failure error) entry {
 	steps, marks := splitMarks(requests)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -53,6 +53,7 @@ func (p *Pipeline) countRecord(r *source.Record, requests []*spexv1.TransitionRe
 		e = p.entryOf(incomplete, r, detailWithheld)
 	case outcome.Doubt != nil:
 		e = p.doubtLocked(outcome.Doubt, mapping.PlaceOf(r), inputOf(p.Mapping, r.Place, r.Position))
+		p.Export.note(e.instance, Unchecked{Place: r.Place, Spec: e.spec, What: "unknown value", Why: e.detail})
 	case len(steps) > 0 || outcome.Elsewhere:
 		e = entry{fate: passed}
 	case outcome.Ignored:
@@ -68,6 +69,7 @@ func (p *Pipeline) countRecord(r *source.Record, requests []*spexv1.TransitionRe
 		p.books.add(amounts, n-p.misread)
 		p.misread = n
 	}
+	return e
 }
 
 func (p *Pipeline) entryOf(f fate, r *source.Record, detail string) entry {
@@ -93,7 +95,7 @@ var doubtFates = map[mapping.DoubtKind]fate{mapping.Edited: edited, mapping.Unkn
 // doubtLocked logs the first doubt with each detail, and returns its entry. A record that cannot be read again has the key of the
 // doubt as its input, so that a mapping which ignores it on purpose ends the doubt.
 func (p *Pipeline) doubtLocked(d *mapping.Doubt, place string, input uint64) entry {
-	if p.Recorded == nil && len(p.noted) < maxReported { // spex attach is still writing its mapping
+	if p.Recorded == nil && p.Export == nil && len(p.noted) < maxReported { // spex attach is still writing its mapping
 		p.sayOnce("not checked: "+d.Detail, "first", place)
 		if d.Kind == mapping.UnknownValue {
 			p.sayOnce(noteIgnore)

@@ -94,6 +94,8 @@ type Options struct {
 	Specifications []*typesv1.Specification
 	// Recorded, with Look, is read in the place of the mapping's source. It has a sample of the rows, and some of their changes.
 	Recorded source.Source
+	// Export, with Cluster, sorts a finished input, and gets what is not checked in the place of Log. It may be nil.
+	Export *Export
 }
 
 // A Pipeline is one run of a mapping. Counts and Ready may be called concurrently with Run.
@@ -290,6 +292,9 @@ func (p *Pipeline) run(ctx context.Context) error {
 		into = receiver{sink{p}}
 	}
 	err := p.source.Read(reading, into)
+	if err == nil && p.Export != nil {
+		err = p.sendExport(reading)
+	}
 	whole := err == nil && reading.Err() == nil
 	if err != nil {
 		if reading.Err() != nil && errors.Is(err, reading.Err()) {
@@ -394,7 +399,7 @@ func (p *Pipeline) mapAndPass(r *source.Record, stepsOf func(*mapping.Mapper) ([
 	for _, warning := range p.mapper.TakeWarnings() {
 		p.Log.Warn(warning, "place", mapping.PlaceOf(r))
 	}
-	p.countRecord(r, steps, err)
+	counted := p.countRecord(r, steps, err)
 	if ids := p.mapper.TakeMissed(); len(ids) > 0 {
 		p.skipped.add(r.Position, ids...)
 	}
@@ -405,6 +410,7 @@ func (p *Pipeline) mapAndPass(r *source.Record, stepsOf func(*mapping.Mapper) ([
 		if err := p.badRecord(mapping.PlaceOf(r), err); err != nil {
 			return nil, err
 		}
+		p.Export.note(counted.instance, Unchecked{Place: r.Place, Spec: counted.spec, What: "bad record", Why: err.Error()})
 	}
 	return p.pass(steps, r, p.mapper.Outcome.HasList)
 }
@@ -417,6 +423,9 @@ func (p *Pipeline) pass(steps []*spexv1.TransitionRequest, r *source.Record, has
 	}
 	if p.level.Load() < feature.Purges {
 		unmarkDeletions(steps)
+	}
+	if p.Export != nil {
+		return unsent, p.Export.keep(steps, r, hasList)
 	}
 	p.readings.attach(steps, r, hasList)
 	if p.Look == nil {
@@ -478,7 +487,9 @@ func (p *Pipeline) badRecord(at string, why error) error {
 	if p.Mapping.StopOnBadRecord {
 		return fmt.Errorf("%s: %w; stopped by on_bad_record: stop", at, why)
 	}
-	p.logBad(at, why)
+	if p.Export == nil {
+		p.logBad(at, why)
+	}
 	return nil
 }
 

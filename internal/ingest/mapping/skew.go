@@ -14,6 +14,11 @@ type ClockSkew struct{ Any, Allowed time.Duration }
 // out of order than a deviation, unless it is the race of two producers.
 var defaultClockSkew = ClockSkew{Any: time.Second, Allowed: 5*time.Minute + time.Millisecond}
 
+// Explains reports whether the mapping has the key clock_skew, and that lets times go back so far.
+func (s ClockSkew) Explains(back time.Duration) bool {
+	return s != defaultClockSkew && (s == ClockSkew{} || back < s.Any)
+}
+
 func (p parser) clockSkew(n *yaml.Node) (ClockSkew, error) {
 	text, err := p.text("clock_skew", n)
 	if err != nil || text == "any" {

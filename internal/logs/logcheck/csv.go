@@ -11,13 +11,23 @@ import (
 )
 
 // CSV writes a row for each finding.
-type CSV struct{ w *csv.Writer }
+type CSV struct {
+	w         *csv.Writer
+	ofMapping bool
+}
 
-// NewCSV writes the header. An error of w shows in a later call.
-func NewCSV(w io.Writer) *CSV {
-	c := &CSV{csv.NewWriter(w)}
-	_ = c.w.Write([]string{"case", "line", "time", "finding", "from", "action", "to", "rule", "depends_on_order", "reason"})
+// NewCSV writes the header. An error of w shows in a later call. ofMapping adds the columns file and spec.
+func NewCSV(w io.Writer, ofMapping bool) *CSV {
+	c := &CSV{csv.NewWriter(w), ofMapping}
+	_ = c.write([]string{"case", "line", "time", "finding", "from", "action", "to", "rule", "depends_on_order", "reason", "file", "spec"})
 	return c
+}
+
+func (c *CSV) write(row []string) error {
+	if !c.ofMapping {
+		row = row[:len(row)-2]
+	}
+	return c.w.Write(row)
 }
 
 // Add writes the findings of a case.
@@ -27,9 +37,9 @@ func (c *CSV) Add(res *Result) error {
 		if !f.Time.IsZero() {
 			at = f.Time.Format(time.RFC3339Nano)
 		}
-		err := c.w.Write([]string{
+		err := c.write([]string{
 			sheettext.Cell(f.Case), strconv.Itoa(f.Line), at, string(f.Kind), sheettext.Cell(f.Step.From), sheettext.Cell(f.Step.Action), sheettext.Cell(f.Step.To), sheettext.Cell(f.Rule),
-			strconv.FormatBool(f.Tied), sheettext.Cell(steptext.Prose(f.Reason)),
+			strconv.FormatBool(f.Tied), sheettext.Cell(steptext.Prose(f.Reason)), sheettext.Cell(f.File), sheettext.Cell(f.Spec),
 		})
 		if err != nil {
 			return err

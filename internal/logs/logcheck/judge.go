@@ -27,7 +27,8 @@ const (
 	Timeout Kind = "timeout"
 	// Unchecked: a rule could not be checked at the step.
 	Unchecked Kind = "rule_unchecked"
-	// Refused: the event cannot be a step. It and the later events of its case are not checked.
+	// Refused: the event cannot be a step. It and the later events of its case are not checked. With a mapping, it is
+	// any record or step without a verdict, and the check goes on.
 	Refused Kind = "not_checked"
 	// Rivalled: the case has other deviations if another column is read in place of a guessed one.
 	Rivalled Kind = "rival_column"
@@ -40,8 +41,10 @@ func (k Kind) Deviates() bool { return k != Unchecked && k != Refused && k != Ri
 
 // Finding is one thing that is wrong with an event, or that could not be checked.
 type Finding struct {
-	Case string
-	Line int
+	// Spec is set by Summary.Add for a log, which has only one. File is set if the events come through a mapping.
+	Spec, File string
+	Case       string
+	Line       int
 	// Time is zero if the log has none.
 	Time time.Time
 	Kind Kind
@@ -49,6 +52,8 @@ type Finding struct {
 	// Rule is empty for transitions and timeouts.
 	Rule   string
 	Reason string
+	// Title names the cause of a finding of the kind Refused in a few words, if that is more telling than its step.
+	Title string
 	// RuleTitle is the first sentence of the description of the rule, or empty.
 	RuleTitle string
 	// Origin is the forbidden step that led the case astray, if this one is forbidden only for that.
@@ -61,6 +66,18 @@ type Finding struct {
 
 // Events counts events by conformance.
 type Events struct{ OK, New, Unclear, Forbidden, Refused int64 }
+
+// Count counts an event with a conformance, unless that is ok: callers compute OK as the rest.
+func (e *Events) Count(c string) {
+	switch c {
+	case conformance.New:
+		e.New++
+	case conformance.Unclear:
+		e.Unclear++
+	case conformance.Forbidden:
+		e.Forbidden++
+	}
+}
 
 func (e *Events) add(o Events) {
 	e.OK, e.New, e.Unclear, e.Forbidden, e.Refused = e.OK+o.OK, e.New+o.New, e.Unclear+o.Unclear, e.Forbidden+o.Forbidden, e.Refused+o.Refused
@@ -247,26 +264,24 @@ func (p *Plan) finding(seq uint64) Finding {
 // add adds what the shard says about a step.
 func (res *Result) add(p *Plan, s *fsm.Checked) {
 	if s.Seq > 1 && p.Counts(int(s.Seq-2)) {
-		switch s.Conformance {
-		case conformance.New:
-			res.Events.New++
-		case conformance.Unclear:
-			res.Events.Unclear++
-		case conformance.Forbidden:
-			res.Events.Forbidden++
-		}
+		res.Events.Count(s.Conformance)
 	}
 	at := p.finding(s.Seq)
 	at.Step = model.Transition{From: s.From, Action: s.Action, To: s.State}
-	if s.Forbidden != "" {
+	res.AddVerdict(at, s.Forbidden, s.Origin, s.Findings.List())
+}
+
+// AddVerdict adds the findings of the step that at describes. forbidden says why its transition is forbidden, or is empty.
+func (res *Result) AddVerdict(at Finding, forbidden string, origin *typesv1.Origin, findings []*typesv1.Finding) {
+	if forbidden != "" {
 		f := at
-		f.Kind, f.Reason = Forbidden, s.Forbidden
-		if s.Origin.GetDeviates() {
-			f.Origin = new(transitionOf(s.Origin.GetTransition()))
+		f.Kind, f.Reason = Forbidden, forbidden
+		if origin.GetDeviates() {
+			f.Origin = new(transitionOf(origin.GetTransition()))
 		}
 		res.Findings = append(res.Findings, f)
 	}
-	for _, found := range s.Findings.List() {
+	for _, found := range findings {
 		if found.GetWithdrawn() {
 			continue
 		}

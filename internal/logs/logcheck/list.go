@@ -30,7 +30,7 @@ func (s *Summary) Caption(g *Group) string {
 	case Rivalled:
 		return "depends on a guessed column"
 	case Refused:
-		return "not checked: " + cmp.Or(f.Step.Action, f.Step.To, "the beginning")
+		return "not checked: " + cmp.Or(f.Title, f.Step.Action, f.Step.To, "the beginning")
 	}
 	d := triage.Part(s.keyOf(f))
 	d.Conformance, d.RuleTitle = conformance.Forbidden, f.RuleTitle
@@ -38,7 +38,7 @@ func (s *Summary) Caption(g *Group) string {
 }
 
 func (s *Summary) keyOf(f *Finding) ledger.Key {
-	k := ledger.Key{Spec: s.reading.def.GetName(), Version: 1, Rule: f.Rule}
+	k := ledger.Key{Spec: f.Spec, Version: 1, Rule: f.Rule}
 	switch f.Kind {
 	case Broken:
 		k.Kind = ledger.Broken
@@ -93,12 +93,12 @@ func (s *Summary) list(steps int64) *spexv1.ListDeviationsResponse {
 	}
 	for kind, n := range left {
 		if n > 0 { // those that are in no group
-			add(&Finding{Kind: kind}, n)
+			add(&Finding{Spec: def.GetName(), Kind: kind}, n)
 		}
 	}
 	for i, r := range def.GetRules() {
 		found := func(kind Kind) uint64 {
-			if g := s.groups[groupKey{kind: kind, rule: r.GetName()}]; g != nil {
+			if g := s.groups[groupKey{spec: def.GetName(), kind: kind, rule: r.GetName()}]; g != nil {
 				return uint64(g.Findings)
 			}
 			return 0

@@ -55,7 +55,7 @@ func (job Job) Run(ctx context.Context) (*Summary, error) {
 			judges[i].variants = &variants{known: map[string][]fsm.Checked{}}
 		}
 	}
-	p := pipeline{Job: job, work: make(chan *batch, 2*len(judges)), summary: newSummary(r)}
+	p := pipeline{Job: job, work: make(chan *batch, 2*len(judges)), summary: NewSummary(r)}
 	var workers sync.WaitGroup
 	for _, j := range judges {
 		workers.Go(func() {
@@ -116,7 +116,7 @@ func (p *pipeline) collect(ctx context.Context, keep int) error {
 		b := p.waiting[0]
 		<-b.done
 		for i := range b.results {
-			p.summary.add(&b.results[i])
+			p.summary.Add(&b.results[i])
 			if err := p.Each(&b.results[i]); err != nil {
 				return err
 			}

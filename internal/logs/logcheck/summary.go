@@ -38,6 +38,8 @@ type Summary struct {
 
 	// steps is the sum of Result.steps.
 	steps int64
+	// results counts the calls of Add and AddWithoutCase.
+	results int64
 	// bare counts the cases that are only adopted.
 	bare    int64
 	reading *Reading
@@ -54,14 +56,14 @@ type Group struct {
 	Example Finding
 	// Tied counts those of the findings that depend on that order. Consequences counts the later steps that have them as their origin.
 	Findings, Cases, Tied, Consequences int64
-	// last is the number of the case that counted last.
+	// last is the number of the result that counted last.
 	last int64
 }
 
 type groupKey struct {
-	kind         Kind
-	step         model.Transition
-	rule, reason string
+	kind               Kind
+	step               model.Transition
+	spec, rule, reason string
 }
 
 func keyOf(f *Finding) groupKey {
@@ -70,6 +72,8 @@ func keyOf(f *Finding) groupKey {
 		return groupKey{kind: Forbidden, step: *f.Origin}
 	case f.Kind == Rivalled:
 		return groupKey{kind: Rivalled, reason: f.Reason}
+	case f.Title != "":
+		return groupKey{kind: f.Kind, reason: f.Title}
 	case f.Rule != "":
 		return groupKey{kind: f.Kind, rule: f.Rule}
 	case f.Kind == Timeout:
@@ -78,7 +82,8 @@ func keyOf(f *Finding) groupKey {
 	return groupKey{kind: f.Kind, step: f.Step}
 }
 
-func newSummary(r *Reading) *Summary {
+// NewSummary returns an empty summary. r is nil if the results come from a mapping: then the summary has no List, Headline or Draw.
+func NewSummary(r *Reading) *Summary {
 	return &Summary{Findings: map[Kind]int64{}, reading: r, groups: map[groupKey]*Group{}, traffic: map[model.Transition]uint64{}}
 }
 
@@ -94,9 +99,10 @@ func (res *Result) Tied() bool {
 	return slices.ContainsFunc(res.Findings, func(f Finding) bool { return f.Tied })
 }
 
-func (s *Summary) add(res *Result) {
+// Add counts a case.
+func (s *Summary) Add(res *Result) {
 	s.Cases, s.bare = s.Cases+1, s.bare+oneIf(res.bare)
-	s.steps += res.steps
+	s.steps, s.results = s.steps+res.steps, s.results+1
 	s.Events.add(res.Events)
 	s.Repeats.Add(res.Repeats)
 	s.Adopted, s.Early, s.Tied = s.Adopted+oneIf(res.Adopted), s.Early+oneIf(res.Early), s.Tied+oneIf(res.Tied())
@@ -109,6 +115,18 @@ func (s *Summary) add(res *Result) {
 		s.Conforming++
 	}
 	for i := range res.Findings {
+		if s.reading != nil {
+			res.Findings[i].Spec = s.reading.def.GetName()
+		}
+		s.addFinding(&res.Findings[i])
+	}
+}
+
+// AddWithoutCase counts findings about one instance that has not begun, or about records that name none.
+func (s *Summary) AddWithoutCase(res *Result) {
+	s.results++
+	s.Events.add(res.Events)
+	for i := range res.Findings {
 		s.addFinding(&res.Findings[i])
 	}
 }
@@ -116,6 +134,7 @@ func (s *Summary) add(res *Result) {
 func (s *Summary) addFinding(f *Finding) {
 	s.Findings[f.Kind]++
 	key := keyOf(f)
+	key.spec = f.Spec
 	g := s.groups[key]
 	noRoom := len(s.groups) >= maxGroups && f.Rule == "" && f.Kind != Rivalled
 	switch {
@@ -131,21 +150,27 @@ func (s *Summary) addFinding(f *Finding) {
 	case g.Example.Tied && !f.Tied:
 		g.Example = *f
 	}
-	g.Findings, g.Tied, g.Cases, g.last = g.Findings+1, g.Tied+oneIf(f.Tied), g.Cases+oneIf(g.last != s.Cases), s.Cases
+	isNewCase := g.last != s.results && f.Case != ""
+	g.Findings, g.Tied, g.Cases, g.last = g.Findings+1, g.Tied+oneIf(f.Tied), g.Cases+oneIf(isNewCase), s.results
 }
 
 // CasesOf returns how many cases have a finding of a kind about a rule.
-func (s *Summary) CasesOf(kind Kind, rule string) int64 {
-	if g := s.groups[groupKey{kind: kind, rule: rule}]; g != nil {
+func (s *Summary) CasesOf(kind Kind, spec, rule string) int64 {
+	if g := s.groups[groupKey{kind: kind, spec: spec, rule: rule}]; g != nil {
 		return g.Cases
 	}
 	return 0
 }
 
-func (s *Summary) finish(judges []*Judge) {
+// Sort orders the groups, after the last result.
+func (s *Summary) Sort() {
 	slices.SortStableFunc(s.Groups, func(a, b *Group) int {
 		return cmp.Or(cmp.Compare(oneIf(b.Example.Kind.Deviates()), oneIf(a.Example.Kind.Deviates())), cmp.Compare(b.Findings, a.Findings))
 	})
+}
+
+func (s *Summary) finish(judges []*Judge) {
+	s.Sort()
 	for _, j := range judges {
 		for _, t := range j.trial.Tallies() {
 			s.traffic[transitionOf(t.GetTransition())] += t.GetCount()

@@ -70,6 +70,19 @@ func (f ListInput) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.List
 	return s
 }
 
+// WithoutKind removes the blind spots of a kind from a response, and from its headline and its gates.
+func WithoutKind(resp *spexv1.ListDeviationsResponse, kind string) {
+	s := resp.Summary
+	clauses := func() string {
+		return strings.Join(slices.Insert(blindSpotClauses(resp.BlindSpots, s.NothingChecked), 0, ""), "; ")
+	}
+	before := clauses()
+	resp.BlindSpots = slices.DeleteFunc(resp.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == kind })
+	s.Headline = strings.Replace(s.Headline, before, clauses(), 1)
+	s.Gate = Decide(Gates{Deviation: true}, Scope{}, resp).Text()
+	s.UncheckedGate = Decide(Gates{Unchecked: true}, Scope{}, resp).Text()
+}
+
 // stateCountsText says how many deviations are in each state, as in "3 deviations (1 back, 2 more known)".
 func stateCountsText(s *spexv1.DeviationSummary) string {
 	line := wording.Count(s.Open+s.Back, "deviation")

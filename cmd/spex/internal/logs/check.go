@@ -24,6 +24,7 @@ import (
 	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
 
@@ -80,7 +81,7 @@ Without the line model: specification, the command learns from the log, on one p
 It finds the first action of each case that the specification does not allow after those
 before it, and reads states only with --state.
 ` + stepsHelp + "\n" + mappingHelp + logfile.Help,
-		Example: "  spex log check orders.csv order.yaml\n  spex log check history.csv order.yaml --sequence id --out deviations.csv --draw order.svg\n  spex log check mapping.yaml order.yaml",
+		Example: "  spex log check orders.csv order.yaml\n  spex log check history.csv order.yaml --sequence id --out deviations.csv --draw order.svg\n  spex log check mapping.yaml order.yaml --out deviations.csv",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if beginsWithMapping(args) {
 				return nil
@@ -126,8 +127,8 @@ func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) er
 		logfile.PrintNotes(a, log)
 		return asUsage(err)
 	}
-	out := c.toJSON(path, log, summary)
-	if err := a.Emit(out, func(w io.Writer, p cli.Painter) { c.draw(w, p, &out, log, summary.Headline()) }); err != nil {
+	out := c.logReport(path, log, summary)
+	if err := a.Emit(out, out.draw); err != nil {
 		return err
 	}
 	c.note(a, log, summary)
@@ -159,6 +160,11 @@ func (c *logCheck) checkFiles(path, specFile string) error {
 	if ext := filepath.Ext(c.picture); slices.Contains(otherPictures, strings.ToLower(ext)) {
 		return cli.Usagef("--draw writes only SVG: name the file %s", view.ShellWord(strings.TrimSuffix(c.picture, ext)+".svg"))
 	}
+	return cmp.Or(c.checkTargets(path, specFile), c.check())
+}
+
+// checkTargets refuses a file of --out or --draw that cannot be written, or that is among the files that are read.
+func (c *logCheck) checkTargets(files ...string) error {
 	for _, o := range [][2]string{{"--out", c.out}, {"--draw", c.picture}} {
 		flag, target := o[0], o[1]
 		if target == "" {
@@ -171,13 +177,13 @@ func (c *logCheck) checkFiles(path, specFile string) error {
 		if dir, err := os.Stat(filepath.Dir(target)); err != nil || !dir.IsDir() {
 			return cli.Usagef("%s %s: there is no directory %s", flag, target, filepath.Dir(target))
 		}
-		for _, input := range []string{path, specFile} {
+		for _, input := range files {
 			if read, _ := os.Stat(input); os.SameFile(info, read) {
 				return cli.Usagef("%s would replace %s: name another file", flag, input)
 			}
 		}
 	}
-	return c.check()
+	return nil
 }
 
 // read judges the log, and writes the findings.
@@ -191,18 +197,27 @@ func (c *logCheck) read(cmd *cobra.Command, a *cli.App, log *eventlog.Log, path 
 	if err := c.clock.prepare(ctx, a, log, path, &c.stepFlags); err != nil {
 		return nil, err
 	}
+	err = c.writeOut(false, func(each func(*logcheck.Result) error) (err error) {
+		summary, err = c.judge(ctx, each)
+		return err
+	})
+	return summary, err
+}
+
+// writeOut calls find, and writes the results that it passes to each into the file of --out, if there is one.
+func (c *logCheck) writeOut(ofMapping bool, find func(each func(*logcheck.Result) error) error) error {
 	if c.out == "" {
-		return c.judge(ctx, func(*logcheck.Result) error { return nil })
+		return find(func(*logcheck.Result) error { return nil })
 	}
-	var judgeErr error
-	err = atomicfile.Write(c.out, 0o644, func(w io.Writer) error {
-		rows := logcheck.NewCSV(w)
-		if summary, judgeErr = c.judge(ctx, rows.Add); judgeErr != nil {
-			return judgeErr
+	var findErr error
+	err := atomicfile.Write(c.out, 0o644, func(w io.Writer) error {
+		rows := logcheck.NewCSV(w, ofMapping)
+		if findErr = find(rows.Add); findErr != nil {
+			return findErr
 		}
 		return rows.Flush()
 	})
-	return summary, cmp.Or(judgeErr, err)
+	return cmp.Or(findErr, err)
 }
 
 // longCase is the number of events from which a case makes memory matter more than speed.
@@ -275,11 +290,15 @@ func warnOfLabels(a *cli.App, s *spec.Specification) {
 
 // outcome returns an error if the exit status must not be 0.
 func (c *logCheck) outcome(s *logcheck.Summary) error {
-	list := s.List().GetSummary()
-	switch {
-	case s.Findings[logcheck.Refused] > 0:
-		return fmt.Errorf("%s could not be checked to the end", cli.Plural(s.Findings[logcheck.Refused], "instance"))
-	case list.GetFailing() > 0:
+	if n := s.Findings[logcheck.Refused]; n > 0 {
+		return fmt.Errorf("%s could not be checked to the end", cli.Plural(n, "instance"))
+	}
+	return c.gate(s, s.List().GetSummary())
+}
+
+// gate returns an error if the exit status must be 1.
+func (c *logCheck) gate(s *logcheck.Summary, list *spexv1.DeviationSummary) error {
+	if list.GetFailing() > 0 && s.Deviating > 0 {
 		return cli.AnswerNo("deviations in %d of %s", s.Deviating, cli.Plural(s.Cases, "instance"))
 	}
 	if c.unchecked && c.clock.on() && c.clock.untimed > 0 && list.GetUncheckedGate() == "" {

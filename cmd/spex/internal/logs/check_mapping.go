@@ -3,9 +3,12 @@ package logs
 import (
 	"cmp"
 	"context"
-	"io"
+	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,6 +24,8 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -29,38 +34,30 @@ import (
 
 const mappingHelp = `
 A first file that ends in .yaml or .yml is a mapping of 'spex ingest' for JSON Lines. Give a
-file for each of its specifications. The results and the exit status are those of 'spex ingest
---fail-on-deviation' in an empty cluster, so deadlines count until now, or until --until. The
-only other options are --fail-on-unchecked and --number-ids.
+file for each of its specifications. The options are --out, --until, --fail-on-unchecked and
+--number-ids. What differs with a mapping:
+
+  - Its keys decide how records are read, and which instances are adopted.
+  - The steps of an instance are sorted by their position if each has one, else by time.
+    They stay in the order of the lines if one has no time, or as far as clock_skew allows.
+  - No other order of equal times is tried.
+  - A bad record or a skipped step is not_checked, and the check goes on. That fails only
+    --fail-on-unchecked, but a step that is out of order always gives the status 1.
+  - --out has two more columns, file and spec.
 `
-
-// MappingCheckJSON is the result of checking the records of a mapping.
-type MappingCheckJSON struct {
-	Summary    view.VerdictJSON       `json:"summary"`    // the deviations in one line, and what was not checked
-	Mapping    string                 `json:"mapping"`    // its name
-	Records    int64                  `json:"records"`    // records that were read
-	Steps      int64                  `json:"steps"`      // the steps that they gave
-	Deviations []mappingDeviationJSON `json:"deviations"` // the worst first
-}
-
-// mappingDeviationJSON is one kind of deviation.
-type mappingDeviationJSON struct {
-	ID       string `json:"id"`       // the id that the deviation has in a cluster
-	Spec     string `json:"spec"`     // the name of its specification
-	Title    string `json:"title"`    // what deviates
-	Count    uint64 `json:"count"`    // how often it has happened
-	Instance string `json:"instance"` // the last instance that had it
-	Reason   string `json:"reason"`   // what is wrong
-}
 
 // mappingCheck is one run of log check with a mapping. It ingests into a temporary node, so its verdicts are those of a server.
 type mappingCheck struct {
+	*logCheck
 	app     *cli.App
 	mapping *mapping.Mapping
 	specs   []*spec.Specification
-	gates   view.Gates
-	// until is zero without --until.
-	until time.Time
+	export  *ingest.Export
+	client  *client.Client
+
+	mu sync.Mutex // guards warnings
+	// warnings has what the pipeline has logged.
+	warnings []string
 }
 
 // beginsWithMapping tells a mapping and its specifications from a specification that stands before its log by mistake.
@@ -70,7 +67,7 @@ func beginsWithMapping(args []string) bool {
 
 func (c *logCheck) runMapping(cmd *cobra.Command, a *cli.App, path string, specFiles []string) (err error) {
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed && !slices.Contains([]string{"fail-on-unchecked", "until", "number-ids"}, f.Name) {
+		if f.Changed && !slices.Contains([]string{"fail-on-unchecked", "until", "number-ids", "out"}, f.Name) {
 			err = cli.Usagef("--%s is for event logs, and %s is a mapping", f.Name, path)
 		}
 	})
@@ -80,8 +77,12 @@ func (c *logCheck) runMapping(cmd *cobra.Command, a *cli.App, path string, specF
 	if err := c.check(); err != nil {
 		return err
 	}
-	m := mappingCheck{app: a, gates: view.Gates{Deviation: true, Unchecked: c.unchecked}, until: c.end}
+	m := &mappingCheck{logCheck: c, app: a}
 	if err := m.load(path, specFiles); err != nil {
+		return err
+	}
+	logs, _ := filepath.Glob(m.mapping.Source.JSONL.File) // the source refuses a bad pattern
+	if err := c.checkTargets(slices.Concat(logs, specFiles, []string{path, m.mapping.Source.JSONL.File})...); err != nil {
 		return err
 	}
 	if err := m.mapping.Override(mapping.Overrides{NumberIDs: c.log.NumberIDs}); err != nil {
@@ -117,63 +118,123 @@ func (m *mappingCheck) run(ctx context.Context, node suite.Node, dir string) err
 	// A real run of the mapping must still find its lines unread.
 	lines := m.mapping.Source.JSONL
 	lines.Follow, lines.Rotated, lines.StateDir = false, "", filepath.Join(dir, "ingest")
+	for _, s := range m.specs { // the findings are read from the histories
+		s.HistoryLimit, s.PruneTimeout = spec.MaxHistoryLimit, 0
+		m.clock.wanted = m.clock.wanted || logcheck.HasDeadlines(s.Proto())
+	}
 	if err := node.Apply(ctx, m.app, m.specs); err != nil {
 		return err
 	}
-	c, err := node.Dial(ctx, m.app.Namespace())
+	var err error
+	if m.client, err = node.Dial(ctx, m.app.Namespace()); err != nil {
+		return err
+	}
+	defer m.client.Close()
+	counts, err := m.ingest(ctx, dir)
 	if err != nil {
 		return err
 	}
-	defer c.Close()
-	counts, err := m.ingest(ctx, c)
+	list, err := suite.FinalList(ctx, m.app, m.client)
 	if err != nil {
 		return err
 	}
-	list, err := suite.FinalList(ctx, m.app, c)
-	if err != nil {
+	triage.WithoutKind(list, triage.SourceBehind) // the source is behind only by the end of the log
+	summary := logcheck.NewSummary(nil)
+	if err := m.writeOut(true, func(each func(*logcheck.Result) error) error { return m.find(ctx, list, summary, each) }); err != nil {
 		return err
 	}
-	return m.report(counts, list)
+	out := m.report(summary, list, counts)
+	if err := m.app.Emit(out, out.draw); err != nil {
+		return err
+	}
+	m.clock.note(m.app, "")
+	return cmp.Or(ingestcmd.CheckCounts(view.Gates{Deviation: true, Unchecked: m.unchecked}, counts), m.gate(summary, list.Summary))
 }
 
-func (m *mappingCheck) ingest(ctx context.Context, c *client.Client) (ingest.Counts, error) {
+func (m *mappingCheck) ingest(ctx context.Context, dir string) (ingest.Counts, error) {
+	spool, err := os.Create(filepath.Join(dir, "steps"))
+	if err != nil {
+		return ingest.Counts{}, err
+	}
+	defer spool.Close()
+	m.export = ingest.NewExport(spool)
 	options, err := ingestcmd.PipelineOptions(m.app, m.mapping, inputs.LogOptions{Level: "warn", Format: "text"})
 	if err != nil {
 		return ingest.Counts{}, err
 	}
-	options.Cluster, options.Relaying, options.SetWatermark = c, c, c.SetWatermark
-	if !m.until.IsZero() {
-		options.SetWatermark = func(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
-			req.ReadUntil = nil
-			if len(req.Specs) == 0 { // the input has ended, and the run would remove its watermark
-				req.Specs, req.ReadUntil = m.mapping.Specs(), timestamppb.New(m.until)
-			}
-			return c.SetWatermark(ctx, req)
-		}
-	}
+	options.Log, options.Export = slog.New(warningHandler{options.Log.Handler(), m}), m.export
+	options.Cluster, options.Relaying, options.SetWatermark = m.client, m.client, m.setWatermark
 	counts, err := ingestcmd.RunPipeline(ctx, m.app, options, "", true)
 	return counts, cmp.Or(ctx.Err(), err) // a part of the input has no verdict
 }
 
-// report prints the result, and returns an error if the exit status must not be 0.
-func (m *mappingCheck) report(counts ingest.Counts, list *spexv1.ListDeviationsResponse) error {
-	// The source is behind only by --until. The headline says so, and no gate fails for it.
-	list.BlindSpots = slices.DeleteFunc(list.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.SourceBehind })
-	list.Summary.Gate = triage.Decide(triage.Gates{Deviation: true}, triage.Scope{}, list).Text()
-	list.Summary.UncheckedGate = triage.Decide(triage.Gates{Unchecked: true}, triage.Scope{}, list).Text()
-	out := MappingCheckJSON{Summary: view.VerdictToJSON(list), Mapping: m.mapping.Name, Records: counts.Records, Steps: counts.Steps}
+// setWatermark lets no deadline pass before all steps are stored, and then those up to the end of the log.
+func (m *mappingCheck) setWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
+	req.ReadUntil = nil
+	if len(req.Specs) == 0 && m.clock.wanted { // the input has ended, and the run would remove its watermark
+		latest := slices.MinFunc([]time.Time{m.export.Latest, m.app.Now()}, time.Time.Compare)
+		m.clock.end, m.clock.given, m.clock.latest = cmp.Or(m.end, latest), !m.end.IsZero(), func() time.Time { return latest }
+		if !m.clock.end.IsZero() {
+			req.Specs, req.ReadUntil = m.mapping.Specs(), timestamppb.New(m.clock.end)
+		}
+	}
+	return m.client.SetWatermark(ctx, req)
+}
+
+// warningHandler writes the log of the pipeline as warnings of the command, and keeps them for the notes of the result.
+type warningHandler struct {
+	slog.Handler
+	check *mappingCheck
+}
+
+// Handle implements slog.Handler.
+func (h warningHandler) Handle(_ context.Context, r slog.Record) error {
+	text := r.Message
+	for a := range r.Attrs {
+		text += " (" + a.Key + ": " + a.Value.String() + ")"
+	}
+	h.check.mu.Lock()
+	defer h.check.mu.Unlock()
+	h.check.warnings = append(h.check.warnings, text)
+	h.check.app.Warnf("%s", text)
+	return nil
+}
+
+func (m *mappingCheck) report(s *logcheck.Summary, list *spexv1.ListDeviationsResponse, counts ingest.Counts) LogCheckJSON {
+	s.Events.OK = max(0, int64(triage.Transitions(list.GetChecked()...))-s.Events.New-s.Events.Unclear-s.Events.Forbidden)
+	s.Events.Refused += counts.Refused + counts.Dropped() + counts.Effects[client.EffectSkipped]
+	out := m.newReport(s, list, cli.MapSlice(m.specs, (*spec.Specification).Proto)...)
+	out.File, out.headline, out.Notes = m.mapping.Source.JSONL.File, list.GetSummary().GetHeadline(), append(out.Notes, m.warnings...)
+	out.facts = [][2]string{{"read", ingestcmd.DescribeRecords(counts)}}
+	lines := eventlog.Counts{Unit: "record", Read: int(counts.Records), Used: int(counts.Records)}
+	for _, p := range []eventlog.Passed{
+		{Reason: eventlog.NoActivity, Count: int(counts.Unmatched + counts.UnknownValues)}, {Reason: eventlog.Bad, Count: int(counts.Bad)},
+	} {
+		if p.Count > 0 {
+			lines.Used, lines.Passed = lines.Used-p.Count, append(lines.Passed, p)
+		}
+	}
+	out.Lines = linesToJSON(lines)
+	out.MappingCheckJSON = &MappingCheckJSON{Mapping: m.mapping.Name, Records: counts.Records, Steps: counts.Steps}
 	out.Deviations = cli.MapSlice(list.GetList(), func(d *spexv1.DeviationInfo) mappingDeviationJSON {
 		return mappingDeviationJSON{d.GetId(), d.GetSpec(), d.GetTitle(), d.GetCount(), d.GetLastInstance(), d.GetExplanation()}
 	})
-	err := m.app.Emit(out, func(w io.Writer, p cli.Painter) {
-		cli.Printf(w, "%s\n\n", ingestcmd.DescribeRecords(counts))
-		view.DrawDeviations(w, p, list, view.ListStyle{ShowSpec: len(m.specs) > 1, Final: true})
-	})
-	if err != nil {
-		return err
+	for _, d := range list.GetList() { // no history has a lost step, or the first steps of a very long instance
+		if !slices.ContainsFunc(out.Findings, func(g findingGroupJSON) bool { return g.ID == d.GetId() }) && s.Ungrouped == 0 {
+			out.Findings = slices.Insert(out.Findings, 0, findingGroupJSON{
+				ID: d.GetId(), Spec: d.GetSpec(), Finding: strings.Replace(d.GetKind(), triage.Step, string(logcheck.Forbidden), 1), Rule: d.GetRule(),
+				Count: int64(d.GetCount()), Cases: 1, Case: d.GetLastInstance(), Reason: d.GetExplanation(), caption: triage.Caption(d),
+			})
+		}
 	}
-	if m.until.IsZero() && slices.ContainsFunc(list.GetList(), triage.MissesDeadline) {
-		m.app.Notef("Deadlines count until now. If the records are complete only until an earlier time, give --until.")
+	for _, b := range list.GetBlindSpots() {
+		switch kind := b.GetKind(); {
+		case shownByFindings(b), kind == triage.RuleCannotFail:
+		case kind == triage.Learning:
+			out.spots = append(out.spots, [2]string{b.GetSpec() + " has no 'model: specification'", "Only the order of actions is checked."})
+		default:
+			out.spots = append(out.spots, [2]string{b.GetTitle(), b.GetText()})
+		}
 	}
-	return cmp.Or(ingestcmd.CheckCounts(m.gates, counts), m.gates.Check(list.Summary))
+	return out
 }

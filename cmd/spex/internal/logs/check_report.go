@@ -3,19 +3,22 @@ package logs
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/verdict/triage"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// LogCheckJSON is the result of checking an event log.
+// LogCheckJSON is the result of checking an event log, directly or through a mapping.
 type LogCheckJSON struct {
-	Summary         view.VerdictJSON `json:"summary"` // the deviations in one line, and what was not checked
-	File            string           `json:"file"`
-	Spec            string           `json:"spec"`             // the name of the specification
+	Summary         view.VerdictJSON `json:"summary"`          // the deviations in one line, and what was not checked
+	File            string           `json:"file"`             // the log, or the file or pattern of the mapping
+	Spec            string           `json:"spec"`             // the name of the specification; those of a mapping are joined by ", "
 	Cases           int64            `json:"cases"`            // the sum of the next three
 	ConformingCases int64            `json:"conforming_cases"` // cases without a finding
 	DeviatingCases  int64            `json:"deviating_cases"`  // cases with a forbidden step, a broken or overdue rule, or a timeout
@@ -33,10 +36,36 @@ type LogCheckJSON struct {
 	Findings        []findingGroupJSON    `json:"findings"`         // up to 10,000 kinds: deviations first, then the most frequent
 	OtherFindings   int64                 `json:"other_findings"`   // findings of further kinds
 
-	Reading logReadingJSON `json:"reading"` // how the log was read
+	Reading logReadingJSON `json:"reading"` // how the log was read; empty with a mapping
 	Lines   logLinesJSON   `json:"lines"`   // what became of its lines
 	Until   view.JSONTime  `json:"until"`   // the end of the log for deadlines; null without deadlines or times
 	Notes   []string       `json:"notes"`   // what the reader guessed or skipped
+
+	*MappingCheckJSON
+
+	// headline is that of the summary for people, and facts has the further lines about the input.
+	headline string
+	facts    [][2]string
+	// spots has a title and a note for each thing that was not checked, and that no single case shows.
+	spots [][2]string
+}
+
+// MappingCheckJSON has the fields that only the check of a mapping has.
+type MappingCheckJSON struct {
+	Mapping    string                 `json:"mapping"`    // only with a mapping, like the next three: its name
+	Records    int64                  `json:"records"`    // records that were read
+	Steps      int64                  `json:"steps"`      // the steps that they gave
+	Deviations []mappingDeviationJSON `json:"deviations"` // the worst first; `findings` has them with their lines
+}
+
+// mappingDeviationJSON is one kind of deviation.
+type mappingDeviationJSON struct {
+	ID       string `json:"id"`       // the id that the deviation has in a cluster
+	Spec     string `json:"spec"`     // the name of its specification
+	Title    string `json:"title"`    // what deviates
+	Count    uint64 `json:"count"`    // how often it has happened
+	Instance string `json:"instance"` // the last instance that had it
+	Reason   string `json:"reason"`   // what is wrong
 }
 
 // logReadingJSON says how events became steps. A column that is not used is empty.
@@ -65,66 +94,82 @@ type findingGroupJSON struct {
 	Time           view.JSONTime       `json:"time"`             // its time; null if the log has none
 	Reason         string              `json:"reason"`           // what is wrong with it
 
+	Spec      string `json:"spec"`                 // the name of its specification; empty if a bad record does not tell
+	File      string `json:"file,omitempty"`       // with a mapping, the file that has the line
 	RuleTitle string `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
 
 	caption string
 }
 
-func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) LogCheckJSON {
-	e, columns := s.Events, log.Columns()
+// newReport returns the part of a result that does not depend on how the events were read.
+func (c *logCheck) newReport(s *logcheck.Summary, list *spexv1.ListDeviationsResponse, specs ...*typesv1.Specification) LogCheckJSON {
+	e := s.Events
 	out := LogCheckJSON{
-		File: path, Spec: c.definition.GetName(), Cases: s.Cases, ConformingCases: s.Conforming, DeviatingCases: s.Deviating, IncompleteCases: s.Incomplete,
-		AdoptedCases: s.Adopted, TiedCases: s.Tied, SequenceColumn: log.SequenceColumn(),
+		Spec:  strings.Join(cli.MapSlice(specs, (*typesv1.Specification).GetName), ", "),
+		Cases: s.Cases, ConformingCases: s.Conforming, DeviatingCases: s.Deviating, IncompleteCases: s.Incomplete,
+		AdoptedCases: s.Adopted, TiedCases: s.Tied,
 		Events: e.OK + e.New + e.Unclear + e.Forbidden + e.Refused, UncheckedEvents: e.Refused, RepeatedStates: s.Repeats.Count,
 		Conformance: ConformanceCountsJSON{OK: e.OK, New: e.New, Unclear: e.Unclear, Forbidden: e.Forbidden},
 		Timeouts:    s.Findings[logcheck.Timeout], OtherFindings: s.Ungrouped, Rules: []replayRuleJSON{},
-		Reading: logReadingJSON{Mode: string(c.reading.Mode()), Case: columns.Case, Timestamp: columns.Timestamp, Sequence: columns.Sequence},
-		Lines:   linesToJSON(log.Counts()), Notes: log.Notes(), Summary: view.VerdictToJSON(s.List()),
+		Summary: view.VerdictToJSON(list), Notes: []string{},
 	}
-	out.Reading.Action, out.Reading.State, out.Reading.OldState = c.reading.Columns()
 	if c.clock.on() {
 		out.Until = view.JSONTime(c.clock.end)
 	}
-	for _, r := range c.definition.GetRules() {
-		name := r.GetName()
-		out.Rules = append(out.Rules, replayRuleJSON{
-			Name: name, Broken: s.CasesOf(logcheck.Broken, name), Overdue: s.CasesOf(logcheck.Overdue, name), Unchecked: s.CasesOf(logcheck.Unchecked, name),
-		})
+	for _, def := range specs {
+		for _, r := range def.GetRules() {
+			cases := func(kind logcheck.Kind) int64 { return s.CasesOf(kind, def.GetName(), r.GetName()) }
+			out.Rules = append(out.Rules, replayRuleJSON{
+				Name: r.GetName(), Broken: cases(logcheck.Broken), Overdue: cases(logcheck.Overdue), Unchecked: cases(logcheck.Unchecked),
+			})
+		}
 	}
 	for _, g := range s.Groups {
 		if g.Example.Kind == logcheck.Rivalled {
 			out.Notes = append(out.Notes, g.Example.Reason)
 		}
 	}
-	for _, b := range out.limitsThatCannotFail() {
-		out.Notes = append(out.Notes, b.Text)
+	for _, b := range list.GetBlindSpots() {
+		if b.GetKind() == triage.RuleCannotFail {
+			out.Notes = append(out.Notes, b.GetText())
+			out.spots = append(out.spots, [2]string{fmt.Sprintf("rule %s: cannot fail", b.GetRule()), b.GetText()})
+		}
 	}
 	out.Findings = cli.MapSlice(s.Groups, func(g *logcheck.Group) findingGroupJSON {
-		f := &g.Example
+		f, caption := &g.Example, s.Caption(g)
+		if len(specs) > 1 && f.Spec != "" {
+			caption = f.Spec + ": " + caption
+		}
 		return findingGroupJSON{
 			ID: s.ID(g), Finding: string(f.Kind), Rule: f.Rule, Count: g.Findings, Cases: g.Cases, DependsOnOrder: g.Tied, Consequences: g.Consequences,
 			Transition: view.TransitionJSON{From: f.Step.From, Action: f.Step.Action, To: f.Step.To}, Case: f.Case, Line: f.Line, Time: view.JSONTime(f.Time), Reason: f.Reason,
-			RuleTitle: f.RuleTitle, caption: s.Caption(g),
+			Spec: f.Spec, File: f.File, RuleTitle: f.RuleTitle, caption: caption,
 		}
 	})
 	return out
 }
 
-// limitsThatCannotFail returns the rules that are not checked although no single case shows that.
-func (l *LogCheckJSON) limitsThatCannotFail() (rules []view.BlindSpotJSON) {
-	for _, b := range l.Summary.BlindSpots {
-		if b.Kind == triage.RuleCannotFail {
-			rules = append(rules, b)
-		}
+// logReport returns the result for a log that is read directly.
+func (c *logCheck) logReport(path string, log *eventlog.Log, s *logcheck.Summary) LogCheckJSON {
+	out, columns, counts := c.newReport(s, s.List(), c.definition), log.Columns(), log.Counts()
+	out.File, out.SequenceColumn, out.Lines, out.headline = path, log.SequenceColumn(), linesToJSON(counts), s.Headline()
+	out.Notes = append(log.Notes(), out.Notes...)
+	out.Reading = logReadingJSON{Mode: string(c.reading.Mode()), Case: columns.Case, Timestamp: columns.Timestamp, Sequence: columns.Sequence}
+	out.Reading.Action, out.Reading.State, out.Reading.OldState = c.reading.Columns()
+	if c.reading.Decided() { // log info has no specification, and cannot tell
+		out.facts = append(out.facts, [2]string{"read as", c.reading.String()})
 	}
-	return rules
+	if counts.Skipped() {
+		out.facts = append(out.facts, [2]string{"file", counts.String()})
+	}
+	return out
 }
 
-func (c *logCheck) draw(w io.Writer, p cli.Painter, l *LogCheckJSON, log *eventlog.Log, headline string) {
+func (l *LogCheckJSON) draw(w io.Writer, p cli.Painter) {
 	style := cli.Good
-	if l.DeviatingCases > 0 {
+	if l.DeviatingCases > 0 || l.Summary.Open > 0 {
 		style = cli.Bad
-	} else if l.IncompleteCases > 0 || len(l.limitsThatCannotFail()) > 0 {
+	} else if len(l.Findings)+len(l.spots) > 0 {
 		style = cli.Warn
 	}
 	verb := "conform"
@@ -132,10 +177,10 @@ func (c *logCheck) draw(w io.Writer, p cli.Painter, l *LogCheckJSON, log *eventl
 		verb = "conforms"
 	}
 	cli.Printf(w, "%s\n", p.Paint(style, fmt.Sprintf("%d of %s %s to %s", l.ConformingCases, cli.Plural(l.Cases, "instance"), verb, l.Spec)))
-	drawFindingGroups(w, p, l, log.Counts().Unit)
+	drawFindingGroups(w, p, l, l.Lines.Unit)
 	cli.Println(w, "")
 	var pairs cli.Pairs
-	pairs.Add("summary", headline)
+	pairs.Add("summary", l.headline)
 	if l.IncompleteCases > 0 {
 		pairs.Add("instances", fmt.Sprintf("%d deviating, %d not fully checked", l.DeviatingCases, l.IncompleteCases))
 	}
@@ -151,11 +196,8 @@ func (c *logCheck) draw(w io.Writer, p cli.Painter, l *LogCheckJSON, log *eventl
 	if l.RepeatedStates > 0 {
 		pairs.Add("no step", cli.Plural(l.RepeatedStates, "row")+" with a repeated state")
 	}
-	if c.reading.Decided() { // log info has no specification, and cannot tell
-		pairs.Add("read as", c.reading.String())
-	}
-	if counts := log.Counts(); counts.Skipped() {
-		pairs.Add("file", counts.String())
+	for _, fact := range l.facts {
+		pairs.Add(fact[0], fact[1])
 	}
 	pairs.Write(w, p)
 }
@@ -173,6 +215,18 @@ func drawFindingGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, unit string)
 	}
 }
 
+// example returns the case and the line of the example, as far as they are known.
+func (g findingGroupJSON) example(unit string) string {
+	place := fmt.Sprintf("%s %d", unit, g.Line)
+	switch {
+	case g.Line == 0:
+		return g.Case
+	case g.File != "":
+		place = fmt.Sprintf("%s:%d", g.File, g.Line)
+	}
+	return strings.TrimPrefix(g.Case+", "+place, ", ")
+}
+
 // drawGroups writes the table of the deviations, or that of what was not checked. It returns how many findings had no room.
 func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit string) (hidden int64) {
 	const most = 20
@@ -183,9 +237,9 @@ func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit
 	t, shown := cli.NewTable(heading, "COUNT", "INSTANCES", "EXAMPLE"), 0
 	t.Fit = p.Width
 	if !deviates {
-		for _, b := range l.limitsThatCannotFail() {
-			t.Row(cli.Cell{Text: fmt.Sprintf("rule %s: cannot fail", b.Rule), Style: style}, "", "", "")
-			t.Note(b.Text)
+		for _, spot := range l.spots {
+			t.Row(cli.Cell{Text: spot[0], Style: style}, "", "", "")
+			t.Note(spot[1])
 			shown++
 		}
 	}
@@ -197,8 +251,8 @@ func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit
 			hidden += g.Count + g.Consequences
 			continue
 		}
-		t.Row(cli.Cell{Text: g.caption, Style: style}, g.Count, g.Cases, fmt.Sprintf("%s, %s %d", g.Case, unit, g.Line))
-		if logcheck.Kind(g.Finding) == logcheck.Refused {
+		t.Row(cli.Cell{Text: g.caption, Style: style}, g.Count, g.Cases, g.example(unit))
+		if logcheck.Kind(g.Finding) == logcheck.Refused && g.File == "" {
 			g.Reason = eventlog.Reword(g.Reason)
 		}
 		t.Note(g.Reason)

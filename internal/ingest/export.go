@@ -1,0 +1,303 @@
+package ingest
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/wire/protocol"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// An Export makes a run take its input for finished, and its cluster for its own. The run maps all records before it sends a step, and then
+// sends one instance after another, each in the order in which its steps happened. If line 1 has ship at 09:20 and line 2 has pay at 09:10,
+// pay is sent first. Meanwhile the steps wait in a file, and take about 50 bytes of memory each.
+//
+// Each step has the place of its record as its trace id. So PlaceOf finds the line of a stored step, also of one that was held or moved.
+// Latest may be read once the source has ended, and the methods called after the run.
+type Export struct {
+	// Latest is the latest event time, or zero if no step has one.
+	Latest time.Time
+
+	file   *os.File
+	writer *bufio.Writer
+	size   int64
+	// instances has the steps of each instance in the order of the input, and numbers the index of each id in it.
+	instances [][]spooledStep
+	numbers   map[string]int
+	inputs    []exportInput
+	records   int32
+
+	mu sync.Mutex // guards the fields below
+	// unchecked has what the run would otherwise have logged, by instance.
+	unchecked map[string][]Unchecked
+	// held has the instances that have had a held step.
+	held map[string]bool
+}
+
+// Unchecked is a record or a step of an Export that got no verdict.
+type Unchecked struct {
+	Place source.Place
+	// Spec is empty if it is not known. What is the same for all cases of a kind, such as "bad record".
+	Spec, What, Why string
+}
+
+// spooledStep is a step or a mark in the file of an Export.
+type spooledStep struct {
+	offset int64
+	// time is the event time in Unix nanoseconds, or 0. version is the position that the mapping has given the step, if hasVersion is set.
+	time    int64
+	version uint64
+	// line is the same for the steps of a line that two files begin with.
+	line uint64
+	size uint32
+	// record counts the records of all inputs, and input is an index of Export.inputs.
+	record, input               int32
+	hasVersion, isMark, hasList bool
+}
+
+// exportInput is one file of an Export.
+type exportInput struct {
+	prefix string
+	// ofInstances follows the times within each instance, and ofAll those of all steps, the last of which is last.
+	ofInstances, ofAll direction
+	last               spooledStep
+}
+
+// direction counts how often the time of a record is earlier and later than that of the record before it.
+type direction struct{ earlier, later int }
+
+func (d *direction) see(before, s spooledStep) {
+	switch {
+	case before.time == 0 || s.time == 0 || before.input != s.input || before.record == s.record:
+	case s.time < before.time:
+		d.earlier++
+	case s.time > before.time:
+		d.later++
+	}
+}
+
+// newestFirst reports whether the file is to be read backwards, which decides between equal times.
+func (in *exportInput) newestFirst() bool {
+	d := cmp.Or(in.ofInstances, in.ofAll)
+	return d.earlier > 0 && d.later*20 <= d.earlier
+}
+
+// NewExport returns an Export for one run. It keeps the steps in an empty file, which the caller closes and removes after the run.
+func NewExport(file *os.File) *Export {
+	return &Export{
+		file: file, writer: bufio.NewWriter(file), numbers: map[string]int{}, unchecked: map[string][]Unchecked{}, held: map[string]bool{},
+	}
+}
+
+// PlaceOf returns the place of a step with a trace id, or the zero value.
+func (e *Export) PlaceOf(trace string) source.Place {
+	input, line, _ := strings.Cut(trace, ":")
+	i, err := strconv.Atoi(input)
+	if err != nil {
+		return source.Place{}
+	}
+	number, _ := strconv.ParseInt(line, 10, 64)
+	return source.Place{Prefix: e.inputs[i].prefix, Number: number}
+}
+
+// Unchecked returns what got no verdict, by instance. The key is empty for records that name none. Each instance with HasHeld has a key.
+func (e *Export) Unchecked() map[string][]Unchecked { return e.unchecked }
+
+// HasHeld reports whether a step of an instance was held. Only the cluster knows whether it still is.
+func (e *Export) HasHeld(instance string) bool { return e.held[instance] }
+
+// note does nothing if e is nil.
+func (e *Export) note(instance string, u Unchecked) {
+	if e == nil {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	instance = strings.Clone(instance) // an id shares the memory of its record
+	e.unchecked[instance] = append(e.unchecked[instance], u)
+}
+
+// noteEffect notes a step whose response says that it was not judged. It does nothing if e is nil.
+func (e *Export) noteEffect(it *item, r *spexv1.StepResponse) {
+	u := Unchecked{Place: it.place, Spec: it.step.Spec}
+	switch {
+	case e == nil:
+		return
+	case r.Held != nil:
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.held[it.step.Id], e.unchecked[it.step.Id] = true, slices.Clip(e.unchecked[it.step.Id])
+		return
+	case r.Effect == client.EffectOutOfOrder:
+		u.What, u.Why = "step out of order", "Its position or its time does not fit the other steps of its instance."
+	case r.Effect == client.EffectSkipped && it.step.Adopt:
+		u.What, u.Why = "step of an unknown instance", "Its action may lead to several states."
+	case r.Effect == client.EffectSkipped:
+		u.What, u.Why = "step of an unknown instance", "No record has begun its instance before, and the mapping does not adopt it."
+	default:
+		return
+	}
+	e.note(it.step.Id, u)
+}
+
+// keep writes the steps and the marks of a record to the file.
+func (e *Export) keep(steps []*spexv1.TransitionRequest, r *source.Record, hasList bool) error {
+	if len(steps) == 0 {
+		return nil
+	}
+	if n := len(e.inputs); n == 0 || e.inputs[n-1].prefix != r.Place.Prefix {
+		e.inputs = append(e.inputs, exportInput{prefix: r.Place.Prefix})
+	}
+	e.records++
+	input := len(e.inputs) - 1
+	in := &e.inputs[input]
+	trace := strconv.Itoa(input) + ":" + strconv.FormatInt(r.Place.Number, 10)
+	line := xxhash.Sum64String(fmt.Sprint(r.Position, r.JSON))
+	for _, step := range steps {
+		step.TraceId = trace
+		data, err := step.MarshalVT()
+		if err == nil {
+			_, err = e.writer.Write(data)
+		}
+		if err != nil {
+			return fmt.Errorf("keep the steps for sorting: %w", err)
+		}
+		s := spooledStep{offset: e.size, size: uint32(len(data)), line: line, record: e.records, input: int32(input), hasList: hasList}
+		s.isMark, s.version, s.hasVersion = protocol.Skipped(step), step.Position.GetMajor(), step.Position != nil && !step.Position.Global
+		e.size += int64(len(data))
+		if step.EventTime != nil {
+			at := step.EventTime.AsTime()
+			s.time = at.UnixNano()
+			if at.After(e.Latest) {
+				e.Latest = at
+			}
+		}
+		n, known := e.numbers[step.Id]
+		if known {
+			in.ofInstances.see(e.instances[n][len(e.instances[n])-1], s)
+		} else {
+			n = len(e.instances)
+			e.numbers[strings.Clone(step.Id)], e.instances = n, append(e.instances, nil)
+		}
+		in.ofAll.see(in.last, s)
+		in.last, e.instances[n] = s, append(e.instances[n], s)
+	}
+	return nil
+}
+
+// withoutCopies removes the steps of an instance whose lines an earlier file has had too. The cluster would know them by their positions,
+// but these are numbered anew. copies leaves out the marks.
+func withoutCopies(steps []spooledStep) (rest []spooledStep, copies int64) {
+	first := map[uint64]int32{}
+	rest = steps[:0]
+	for _, s := range steps {
+		first[s.line] = cmp.Or(first[s.line], s.record)
+		if first[s.line] == s.record {
+			rest = append(rest, s)
+		} else if !s.isMark {
+			copies++
+		}
+	}
+	return rest, copies
+}
+
+// sort puts the steps of an instance into the order of their positions if the mapping has given one to each, and else into that of their
+// times. They stay as they are if a step has no time, or if the mapping's clock_skew explains all times that go back.
+func (e *Export) sort(steps []spooledStep, skew mapping.ClockSkew) {
+	byVersion, byTime := true, true
+	var latest, back int64
+	for _, s := range steps {
+		byVersion, byTime = byVersion && (s.hasVersion || s.isMark), byTime && (s.time != 0 || s.isMark)
+		if s.time != 0 {
+			latest = max(cmp.Or(latest, s.time), s.time)
+			back = max(back, latest-s.time)
+		}
+	}
+	if !byVersion && (!byTime || skew.Explains(time.Duration(back))) {
+		return
+	}
+	hasKey := func(s spooledStep) bool { return byVersion && s.hasVersion || !byVersion && s.time != 0 }
+	first := slices.IndexFunc(steps, hasKey)
+	if first < 0 {
+		return
+	}
+	for i := range steps {
+		if !hasKey(steps[i]) { // a mark with an unreadable key stays beside its neighbour
+			neighbour := steps[max(i-1, first)]
+			steps[i].time, steps[i].version = neighbour.time, neighbour.version
+		}
+	}
+	slices.SortStableFunc(steps, func(a, b spooledStep) int {
+		switch {
+		case byVersion:
+			return cmp.Compare(a.version, b.version)
+		case a.time == b.time && a.input == b.input && e.inputs[a.input].newestFirst():
+			return cmp.Compare(b.record, a.record)
+		}
+		return cmp.Compare(a.time, b.time)
+	})
+}
+
+// sendExport queues the steps that the Export has kept.
+func (p *Pipeline) sendExport(ctx context.Context) error {
+	e := p.Export
+	if err := e.writer.Flush(); err != nil {
+		return fmt.Errorf("keep the steps for sorting: %w", err)
+	}
+	e.numbers = nil
+	var sent uint64
+	for i := range e.instances {
+		steps, copies := withoutCopies(e.instances[i])
+		e.instances[i] = nil
+		p.count(func(c *Counts) { c.Effects[client.EffectAlreadyRead] += copies })
+		e.sort(steps, p.Mapping.ClockSkew)
+		for len(steps) > 0 {
+			n := 1
+			for n < len(steps) && steps[n].record == steps[0].record && steps[n].offset > steps[n-1].offset {
+				n++
+			}
+			sent++
+			if err := p.sendRecord(ctx, steps[:n], sent); err != nil {
+				return err
+			}
+			steps = steps[n:]
+		}
+	}
+	return nil
+}
+
+// sendRecord queues steps of one record, as if the record had the given number in its file.
+func (p *Pipeline) sendRecord(ctx context.Context, spooled []spooledStep, number uint64) error {
+	if err := p.awaitRoom(ctx); err != nil {
+		return err
+	}
+	steps := make([]*spexv1.TransitionRequest, len(spooled))
+	for i, s := range spooled {
+		data, step := make([]byte, s.size), &spexv1.TransitionRequest{}
+		_, err := p.Export.file.ReadAt(data, s.offset)
+		if err = cmp.Or(err, step.UnmarshalVT(data)); err != nil {
+			return fmt.Errorf("read the sorted steps: %w", err)
+		}
+		if step.Position.GetGlobal() {
+			step.Position.Major = number
+		}
+		steps[i] = step
+	}
+	r := &source.Record{Place: p.Export.PlaceOf(steps[0].TraceId), Position: source.Position{Offset: number}}
+	p.readings.attach(steps, r, spooled[0].hasList)
+	p.queue.add(steps, r)
+	return nil
+}
