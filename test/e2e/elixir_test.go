@@ -378,6 +378,45 @@ paid --[ship]-> away
 	}
 }
 
+// TestElixirMovesToYAML follows the manual for a program that names its states differently from its specification.
+func TestElixirMovesToYAML(t *testing.T) {
+	t.Parallel()
+	skipIfShort(t)
+	s, e := startElixir(t)
+	file := filepath.Join(e.dir, "order.yaml")
+	apply := func(text string, flags ...string) result {
+		t.Helper()
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return s.startSpex(append([]string{"spec", "apply", file}, flags...)...).wait()
+	}
+	sell := func(id string) {
+		e.run("-r", "load.exs", "-e", `id = "`+id+`"
+{:ok, _} = SpexService.start_link(url: System.fetch_env!("SPEX_URL"))
+:ok = SpexService.init_instance(Shop.Order, id, nil, :fresh)
+for {action, state} <- [checkout: :waiting, pay: :paid, ship: :away], do: :ok = SpexService.transition(id, action, state)`)
+	}
+	printed := e.run("-e", library+`System.argv(["Shop.Order"]); Code.eval_file("specification.exs", System.fetch_env!("DOCS"))`)
+	if r := apply(printed); r.code != 0 {
+		t.Fatalf("%+v", r)
+	}
+	sell("before")
+
+	strict := strings.Replace(printed, "model: learned", "model: specification", 1)
+	if r := apply(strings.Replace(strict, `["away"]`, `["gone"]`, 1), "--dry-run"); r.code != 1 || !strings.Contains(r.stdout, "waiting") {
+		t.Errorf("the dry run does not warn of the program's names: %+v", r)
+	}
+	renamed := strings.NewReplacer(`"new"`, `"fresh"`, `"open"`, `"waiting"`, `"gone"`, `"away"`).Replace(strict)
+	for _, r := range []result{apply(renamed, "--dry-run"), apply(renamed)} {
+		if r.code != 0 {
+			t.Fatalf("%+v", r)
+		}
+	}
+	sell("after")
+	s.spex("deviations", "--fail-on-deviation")
+}
+
 // TestElixirLeavesACutOffNode: writes and lists find the one node of three that serves them.
 func TestElixirLeavesACutOffNode(t *testing.T) {
 	t.Parallel()

@@ -22,8 +22,14 @@ defmodule SpexService do
   @type id :: term()
   @typedoc "An error is an exception, unless an `error_handler/2` returns another term."
   @type result :: :ok | {:error, term()}
-  @typedoc "The version that a step gave the row of its instance, and its time. Take them while you hold the row."
-  @type evidence :: [version: non_neg_integer(), time: DateTime.t()]
+  @typedoc "A value that rules read. The struct is a `Decimal`. A field with `nil` is left out."
+  @type value :: number() | String.t() | boolean() | atom() | DateTime.t() | Date.t() | struct()
+  @typedoc "The data of a step: beyond 16 fields or 1 KiB, the largest fields are left out."
+  @type data :: %{optional(atom() | String.t()) => value()} | keyword(value())
+  @typedoc """
+  The version that a step gave the row of its instance, its time, and its data. Take them while you hold the row.
+  """
+  @type evidence :: [version: non_neg_integer(), time: DateTime.t(), data: data()]
 
   @doc "Describes the client for a supervisor."
   @spec child_spec(keyword()) :: Supervisor.child_spec()

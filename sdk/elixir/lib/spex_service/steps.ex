@@ -1,7 +1,7 @@
 defmodule SpexService.Steps do
   @moduledoc false
   # Makes the job for a step in the calling process. The job keeps its time and its request id in every attempt.
-  alias SpexService.{Config, Handler, Identifier, Instances, JSON, Owners, Structs, Terms, Verdict}
+  alias SpexService.{Config, Data, Handler, Identifier, Instances, JSON, Owners, Structs, Terms, Verdict}
   alias SpexService.Manager.{Catalog, Specifications}
   alias SpexService.Queue.Job
   alias SpexService.Transport.HTTP
@@ -49,12 +49,14 @@ defmodule SpexService.Steps do
   defp stamp(body),
     do: Map.merge(body, %{request_id: Job.request_id(), event_time: DateTime.to_iso8601(DateTime.utc_now())})
 
-  @spec evidence!({atom(), term()}) :: {atom(), String.t()}
+  @spec evidence!({atom(), term()}) :: {atom(), String.t() | Data.texts()}
   defp evidence!({:version, version}) when is_integer(version) and version >= 0, do: {:version, to_string(version)}
   defp evidence!({:time, %DateTime{} = time}), do: {:event_time, DateTime.to_iso8601(time)}
+  defp evidence!({:data, data}), do: {:data, Data.texts!(data)}
 
   defp evidence!(other) do
-    raise ArgumentError, "#{inspect(other)} is no option: give :version a whole number from 0 on, or :time a DateTime"
+    raise ArgumentError,
+          "#{inspect(other)} is no option: give :version a whole number from 0 on, :time a DateTime, or :data a map"
   end
 
   @spec job(SpexService.spec(), term(), String.t(), map(), function()) :: Job.t()

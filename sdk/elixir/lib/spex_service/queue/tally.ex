@@ -2,7 +2,10 @@ defmodule SpexService.Queue.Tally do
   @moduledoc false
   # The numbers that all lanes share.
 
-  @slots Enum.with_index(~w(run bytes notices dropped stop_by drop_logged failure_logged refusal_logged)a, 1)
+  @slots Enum.with_index(
+           ~w(run bytes notices dropped stop_by drop_logged failure_logged refusal_logged data_logged)a,
+           1
+         )
 
   @spec start() :: :ok
   def start do
