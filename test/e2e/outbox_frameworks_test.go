@@ -116,3 +116,58 @@ func (s *outboxScene) php() {
 		s.Errorf("the steps are %q", got)
 	}
 }
+
+// javaShop is the program around the example for Java. Its locale has other digits, and a decimal comma.
+const javaShop = `import java.math.BigDecimal;
+import java.sql.*;
+import java.util.Locale;
+
+class Shop {
+%s
+    public static void main(String[] args) throws SQLException {
+        Locale.setDefault(Locale.forLanguageTag("ar-EG"));
+        try (Connection db = DriverManager.getConnection(args[0], "relay", "secret")) {
+            db.setAutoCommit(false);
+            pay(db, 1, new BigDecimal("19.90"));
+            db.commit();
+            pay(db, 2, new BigDecimal("5"));
+            db.rollback();
+            pay(db, 3, new BigDecimal("-0.01"));
+            db.commit();
+        }
+    }
+}
+`
+
+// java runs the manual's method for a correct payment, one that is rolled back, and one that breaks a rule.
+func (s *outboxScene) java() {
+	driver := "/usr/share/java/" + s.pick("postgresql.jar", "mariadb-java-client.jar")
+	s.needs("javac", "-version")
+	s.needs("javap", "-cp", driver, s.pick("org.postgresql.Driver", "org.mariadb.jdbc.Driver"))
+	s.exec("create table orders (id bigint, status text)")
+	s.exec("insert into orders values (1, 'unpaid'), (2, 'unpaid'), (3, 'unpaid')")
+	s.exec("grant select, update on orders to relay")
+	s.insert(beginRow("order", "order-1"), beginRow("order", "order-2"), beginRow("order", "order-3"))
+
+	program := filepath.Join(s.TempDir(), "Shop.java")
+	s.must(os.WriteFile(program, fmt.Appendf(nil, javaShop, manualExample(s.T, "outbox.md", "Java", "java")), 0o600))
+	url := fmt.Sprintf("jdbc:mariadb://%s/%s?allowPublicKeyRetrieval=true", s.addr, s.name) // MySQL wants the password encrypted
+	if s.postgres != nil {
+		url = fmt.Sprintf("jdbc:postgresql://127.0.0.1:%s/%s", s.postgres.Port, s.name) // PgBouncer would need a setting for this driver
+	}
+	s.wantResult(startCommand(s.T, "java", nil, "-cp", driver, program, url).wait(), 0, "")
+	s.startRelay()
+	s.deliver()
+	s.wantKept()
+	if got := strings.Join(s.column("select status from orders order by id"), " "); got != "paid unpaid paid" {
+		s.Errorf("the orders are %s", got)
+	}
+	for id, want := range map[string]string{"order-1": "pay", "order-2": "", "order-3": "pay!"} {
+		if got := s.story(id); got != want {
+			s.Fatalf("%s has the steps %q, want %q", id, got, want)
+		}
+	}
+	if got := s.steps("order-1")[0].GetData()["amount"]; got != "19.90" {
+		s.Errorf("the amount is %q", got)
+	}
+}

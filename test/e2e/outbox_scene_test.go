@@ -89,6 +89,7 @@ func TestOutbox(t *testing.T) {
 		{"first-day", (*outboxScene).firstDay, "postgres mariadb"},
 		{"rails", (*outboxScene).rails, ""},
 		{"php", (*outboxScene).php, ""},
+		{"java", (*outboxScene).java, ""},
 		{"framework-urls", (*outboxScene).frameworkURLs, "postgres"},
 		{"insert-right-alone", (*outboxScene).insertRightAlone, "postgres"},
 		{"ended-connections", (*outboxScene).endedConnections, ""},
