@@ -18,6 +18,7 @@ import (
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/wire/protocol"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -26,10 +27,12 @@ import (
 // pay is sent first. Meanwhile the steps wait in a file, and take about 50 bytes of memory each.
 //
 // Each step has the place of its record as its trace id. So PlaceOf finds the line of a stored step, also of one that was held or moved.
-// Latest may be read once the source has ended, and the methods called after the run.
+// The exported fields may be read once the source has ended, and the methods called after the run.
 type Export struct {
 	// Latest is the latest event time, or zero if no step has one.
 	Latest time.Time
+	// Untimed counts the steps without an event time, by specification.
+	Untimed map[string]int64
 
 	file   *os.File
 	writer *bufio.Writer
@@ -40,11 +43,9 @@ type Export struct {
 	inputs    []exportInput
 	records   int32
 
-	mu sync.Mutex // guards the fields below
+	mu sync.Mutex // guards unchecked
 	// unchecked has what the run would otherwise have logged, by instance.
 	unchecked map[string][]Unchecked
-	// held has the instances that have had a held step.
-	held map[string]bool
 }
 
 // Unchecked is a record or a step of an Export that got no verdict.
@@ -52,6 +53,8 @@ type Unchecked struct {
 	Place source.Place
 	// Spec is empty if it is not known. What is the same for all cases of a kind, such as "bad record".
 	Spec, What, Why string
+	// Held is set if the step was held. Only the cluster knows whether it still is.
+	Held bool
 }
 
 // spooledStep is a step or a mark in the file of an Export.
@@ -66,6 +69,8 @@ type spooledStep struct {
 	// record counts the records of all inputs, and input is an index of Export.inputs.
 	record, input               int32
 	hasVersion, isMark, hasList bool
+	// isTied is set if the step has the time of its neighbour, and nothing proves their order.
+	isTied bool
 }
 
 // exportInput is one file of an Export.
@@ -89,16 +94,22 @@ func (d *direction) see(before, s spooledStep) {
 	}
 }
 
-// newestFirst reports whether the file is to be read backwards, which decides between equal times.
-func (in *exportInput) newestFirst() bool {
-	d := cmp.Or(in.ofInstances, in.ofAll)
-	return d.earlier > 0 && d.later*20 <= d.earlier
+// order returns 1 if nearly all of a file has the oldest first, -1 if the newest, and 0 if its lines prove no order of equal times.
+func (in *exportInput) order() int {
+	const few = 20 // one in so many, as in package eventlog
+	switch d := cmp.Or(in.ofInstances, in.ofAll); {
+	case d.earlier*few <= d.later:
+		return 1
+	case d.later*few <= d.earlier:
+		return -1
+	}
+	return 0
 }
 
 // NewExport returns an Export for one run. It keeps the steps in an empty file, which the caller closes and removes after the run.
 func NewExport(file *os.File) *Export {
 	return &Export{
-		file: file, writer: bufio.NewWriter(file), numbers: map[string]int{}, unchecked: map[string][]Unchecked{}, held: map[string]bool{},
+		Untimed: map[string]int64{}, file: file, writer: bufio.NewWriter(file), numbers: map[string]int{}, unchecked: map[string][]Unchecked{},
 	}
 }
 
@@ -113,11 +124,8 @@ func (e *Export) PlaceOf(trace string) source.Place {
 	return source.Place{Prefix: e.inputs[i].prefix, Number: number}
 }
 
-// Unchecked returns what got no verdict, by instance. The key is empty for records that name none. Each instance with HasHeld has a key.
+// Unchecked returns what got no verdict, by instance. The key is empty for records that name none.
 func (e *Export) Unchecked() map[string][]Unchecked { return e.unchecked }
-
-// HasHeld reports whether a step of an instance was held. Only the cluster knows whether it still is.
-func (e *Export) HasHeld(instance string) bool { return e.held[instance] }
 
 // note does nothing if e is nil.
 func (e *Export) note(instance string, u Unchecked) {
@@ -137,10 +145,7 @@ func (e *Export) noteEffect(it *item, r *spexv1.StepResponse) {
 	case e == nil:
 		return
 	case r.Held != nil:
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		e.held[it.step.Id], e.unchecked[it.step.Id] = true, slices.Clip(e.unchecked[it.step.Id])
-		return
+		u.What, u.Why, u.Held = "step that waits", "The log lacks the beginning or the cause that it waits for.", true
 	case r.Effect == client.EffectOutOfOrder:
 		u.What, u.Why = "step out of order", "Its position or its time does not fit the other steps of its instance."
 	case r.Effect == client.EffectSkipped && it.step.Adopt:
@@ -184,6 +189,8 @@ func (e *Export) keep(steps []*spexv1.TransitionRequest, r *source.Record, hasLi
 			if at.After(e.Latest) {
 				e.Latest = at
 			}
+		} else if !s.isMark {
+			e.Untimed[step.Spec]++
 		}
 		n, known := e.numbers[step.Id]
 		if known {
@@ -244,11 +251,25 @@ func (e *Export) sort(steps []spooledStep, skew mapping.ClockSkew) {
 		switch {
 		case byVersion:
 			return cmp.Compare(a.version, b.version)
-		case a.time == b.time && a.input == b.input && e.inputs[a.input].newestFirst():
+		case a.time == b.time && a.input == b.input && e.inputs[a.input].order() < 0:
 			return cmp.Compare(b.record, a.record)
 		}
 		return cmp.Compare(a.time, b.time)
 	})
+	for i := 1; i < len(steps) && !byVersion; i++ {
+		a, b := &steps[i-1], &steps[i]
+		if a.time == b.time && e.writerOf(*a) != e.writerOf(*b) {
+			a.isTied, b.isTied = true, true
+		}
+	}
+}
+
+// writerOf returns a number that two steps share if the order of their lines decides between equal times.
+func (e *Export) writerOf(s spooledStep) int {
+	if e.inputs[s.input].order() == 0 {
+		return -int(s.record)
+	}
+	return int(s.input)
 }
 
 // sendExport queues the steps that the Export has kept.
@@ -293,6 +314,9 @@ func (p *Pipeline) sendRecord(ctx context.Context, spooled []spooledStep, number
 		}
 		if step.Position.GetGlobal() {
 			step.Position.Major = number
+		}
+		if s.isTied && step.Sender.GetReplica() == "" { // Spex tries both orders for the steps of two processes
+			step.Sender = &typesv1.Sender{Replica: strconv.Itoa(p.Export.writerOf(s))}
 		}
 		steps[i] = step
 	}

@@ -26,6 +26,9 @@ func (s *Summary) Caption(g *Group) string {
 	f := &g.Example
 	switch f.Kind {
 	case Unchecked:
+		if f.Rule == "" {
+			return "not checked: " + f.Step.Action
+		}
 		return "rule " + f.Rule + ": unchecked"
 	case Rivalled:
 		return "depends on a guessed column"

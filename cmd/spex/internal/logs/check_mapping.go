@@ -40,7 +40,8 @@ file for each of its specifications. The options are --out, --until, --fail-on-u
   - Its keys decide how records are read, and which instances are adopted.
   - The steps of an instance are sorted by their position if each has one, else by time.
     They stay in the order of the lines if one has no time, or as far as clock_skew allows.
-  - No other order of equal times is tried.
+  - Equal times keep the order of the lines. In two files, or in one that has no order, a
+    fault that depends on their order is only a possible deviation, which is not_checked.
   - A bad record or a skipped step is not_checked, and the check goes on. That fails only
     --fail-on-unchecked, but a step that is out of order always gives the status 1.
   - --out has two more columns, file and spec.
@@ -78,6 +79,7 @@ func (c *logCheck) runMapping(cmd *cobra.Command, a *cli.App, path string, specF
 		return err
 	}
 	m := &mappingCheck{logCheck: c, app: a}
+	c.clock.timesHint = "the mapping needs the key time"
 	if err := m.load(path, specFiles); err != nil {
 		return err
 	}
@@ -134,6 +136,11 @@ func (m *mappingCheck) run(ctx context.Context, node suite.Node, dir string) err
 	if err != nil {
 		return err
 	}
+	for _, s := range m.specs {
+		if def := s.Proto(); logcheck.HasDeadlines(def) {
+			m.clock.untimed += m.export.Untimed[def.GetName()]
+		}
+	}
 	list, err := suite.FinalList(ctx, m.app, m.client)
 	if err != nil {
 		return err
@@ -172,7 +179,10 @@ func (m *mappingCheck) ingest(ctx context.Context, dir string) (ingest.Counts, e
 func (m *mappingCheck) setWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
 	req.ReadUntil = nil
 	if len(req.Specs) == 0 && m.clock.wanted { // the input has ended, and the run would remove its watermark
-		latest := slices.MinFunc([]time.Time{m.export.Latest, m.app.Now()}, time.Time.Compare)
+		latest, now := m.export.Latest, time.Now()                       // the clock of the node
+		if latest.After(now) || !latest.IsZero() && latest.Unix() <= 0 { // a watermark cannot be before 1970
+			latest = now
+		}
 		m.clock.end, m.clock.given, m.clock.latest = cmp.Or(m.end, latest), !m.end.IsZero(), func() time.Time { return latest }
 		if !m.clock.end.IsZero() {
 			req.Specs, req.ReadUntil = m.mapping.Specs(), timestamppb.New(m.clock.end)
@@ -232,6 +242,8 @@ func (m *mappingCheck) report(s *logcheck.Summary, list *spexv1.ListDeviationsRe
 		case shownByFindings(b), kind == triage.RuleCannotFail:
 		case kind == triage.Learning:
 			out.spots = append(out.spots, [2]string{b.GetSpec() + " has no 'model: specification'", "Only the order of actions is checked."})
+		case kind == triage.NoSteps:
+			out.spots = append(out.spots, [2]string{b.GetSpec() + " has no step", ""})
 		default:
 			out.spots = append(out.spots, [2]string{b.GetTitle(), b.GetText()})
 		}

@@ -3,7 +3,6 @@ package logs
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,9 +10,11 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/model"
@@ -35,15 +36,18 @@ func (m *mappingCheck) find(
 		if err != nil {
 			return err
 		}
-		res := m.uncheckedOf(in.Id)
-		res.Adopted = in.Adopted
-		delete(unchecked, in.Id)
-		doubts := in.GetNotChecked().GetReasons()
-		if in.Conformance != conformance.OK || timedOut[in.Id] || len(in.OverdueRules)+len(in.UncheckedRules)+len(doubts) > 0 {
-			if err := m.addHistory(ctx, res, in.Id); err != nil {
+		res, doubts := &logcheck.Result{Adopted: in.Adopted}, in.GetNotChecked().GetReasons()
+		var held []*spexv1.HeldStep
+		hasFindings := in.Conformance != conformance.OK || timedOut[in.Id] || len(in.OverdueRules)+len(in.UncheckedRules) > 0
+		if hasFindings || len(doubts) > 0 {
+			if held, err = m.addHistory(ctx, res, in); err != nil {
 				return err
 			}
 		}
+		addUnchecked(res, in.Id, slices.DeleteFunc(unchecked[in.Id], func(u ingest.Unchecked) bool {
+			return u.Held && !slices.ContainsFunc(held, func(h *spexv1.HeldStep) bool { return m.export.PlaceOf(h.TraceId) == u.Place })
+		}))
+		delete(unchecked, in.Id)
 		if len(res.Findings) == 0 && len(doubts) > 0 {
 			res.Findings = append(res.Findings, notChecked(logcheck.Finding{Spec: in.Spec, Case: in.Id}, doubts[0].Label, doubts[0].Text))
 		}
@@ -53,12 +57,8 @@ func (m *mappingCheck) find(
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(unchecked)) {
-		res := m.uncheckedOf(id)
-		if m.export.HasHeld(id) {
-			if err := m.addHistory(ctx, res, id); err != nil {
-				return err
-			}
-		}
+		res := &logcheck.Result{}
+		addUnchecked(res, id, unchecked[id])
 		s.AddWithoutCase(res)
 		if err := each(res); err != nil {
 			return err
@@ -96,45 +96,37 @@ func notChecked(at logcheck.Finding, title, reason string) logcheck.Finding {
 	return at
 }
 
-// uncheckedOf returns a result with the records and steps of an instance that are in no history.
-func (m *mappingCheck) uncheckedOf(id string) *logcheck.Result {
-	res := &logcheck.Result{}
-	for _, u := range m.export.Unchecked()[id] {
+// addUnchecked adds the records and steps of an instance that are in no history to a result.
+func addUnchecked(res *logcheck.Result, id string, list []ingest.Unchecked) {
+	for _, u := range list {
 		res.Findings = append(res.Findings, notChecked(findingAt(u.Place, u.Spec, id), u.What, u.Why))
-	}
-	return res
-}
-
-// addHistory adds the findings of the stored and the held steps of an identifier to a result.
-func (m *mappingCheck) addHistory(ctx context.Context, res *logcheck.Result, id string) error {
-	for token, more := "", true; more; more = token != "" {
-		page, err := m.client.HistoryPage(ctx, id, token, client.Stale())
-		if errors.Is(err, client.ErrInstanceNotFound) {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		spec := page.GetInstance().GetSpec()
-		if cut := page.GetFirstKeptSeq(); cut > 1 && token == "" {
-			why := fmt.Sprintf("Its first %d steps were checked, but their findings are not listed one by one.", cut-1)
-			res.Findings = append(res.Findings, notChecked(logcheck.Finding{Spec: spec, Case: id}, "lines of a very long instance", why))
-		}
-		for _, step := range page.GetSteps() {
-			m.addStep(res, findingAt(m.export.PlaceOf(step.TraceId), spec, id), step)
-		}
-		for _, step := range page.GetHeld() {
-			at := findingAt(m.export.PlaceOf(step.TraceId), spec, id)
-			at.Time, at.Step = view.TimeJSON(step.EventTime).Time(), model.Transition{Action: step.Action, To: step.ToState}
-			res.Findings = append(res.Findings, notChecked(at, "step that waits", "The log lacks the beginning or the cause that it waits for."))
+		if u.Held {
 			res.Events.Refused++
 		}
-		token = page.GetNextPageToken()
 	}
-	return nil
+}
+
+// addHistory adds the findings of the stored steps of an instance to a result, and returns the steps that are still held.
+func (m *mappingCheck) addHistory(ctx context.Context, res *logcheck.Result, in *spexv1.Instance) (held []*spexv1.HeldStep, err error) {
+	for token, more := "", true; more; more = token != "" {
+		page, err := m.client.HistoryPage(ctx, in.Id, token, client.Stale())
+		if err != nil {
+			return nil, err
+		}
+		if first := page.GetFirstKeptSeq(); first > 1 && token == "" {
+			why := fmt.Sprintf("Its first %d steps were checked, but their findings are not listed one by one.", first-1)
+			res.Findings = append(res.Findings, notChecked(logcheck.Finding{Spec: in.Spec, Case: in.Id}, "lines of a very long instance", why))
+		}
+		for _, step := range page.GetSteps() {
+			addStep(res, findingAt(m.export.PlaceOf(step.TraceId), in.Spec, in.Id), step)
+		}
+		held, token = append(held, page.GetHeld()...), page.GetNextPageToken()
+	}
+	return held, nil
 }
 
 // addStep adds the findings of a stored step to a result. at has its instance and its line.
-func (m *mappingCheck) addStep(res *logcheck.Result, at logcheck.Finding, step *spexv1.Step) {
+func addStep(res *logcheck.Result, at logcheck.Finding, step *spexv1.Step) {
 	at.Time, at.Step = view.TimeJSON(step.EventTime).Time(), model.Transition{From: step.FromState, Action: step.Action, To: step.State}
 	forbidden := ""
 	if step.Conformance == conformance.Forbidden {
@@ -142,6 +134,11 @@ func (m *mappingCheck) addStep(res *logcheck.Result, at logcheck.Finding, step *
 	}
 	if step.Seq > 1 {
 		res.Events.Count(step.Conformance)
+	}
+	if len(step.PossibleDeviations) > 0 { // these tell the same, and name the fault too
+		step.Findings = slices.DeleteFunc(step.Findings, func(f *typesv1.Finding) bool {
+			return f.Kind == rules.Unchecked && (f.Rule == "" || f.ListedAs == ledger.AsPossible)
+		})
 	}
 	res.AddVerdict(at, forbidden, step.Origin, step.Findings)
 	isTimeout := func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout && !f.Withdrawn }

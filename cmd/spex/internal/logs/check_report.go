@@ -239,7 +239,9 @@ func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit
 	if !deviates {
 		for _, spot := range l.spots {
 			t.Row(cli.Cell{Text: spot[0], Style: style}, "", "", "")
-			t.Note(spot[1])
+			if spot[1] != "" {
+				t.Note(spot[1])
+			}
 			shown++
 		}
 	}

@@ -1,6 +1,7 @@
 package logs
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"slices"
@@ -26,6 +27,8 @@ type logClock struct {
 	// untimed counts the events without a time, and stepless the cases without a step that the cluster was too old to check.
 	untimed  int64
 	stepless atomic.Int64
+	// timesHint, unless empty, says how to get the times read, in the place of the advice about columns.
+	timesHint string
 }
 
 func (c *logClock) on() bool { return c.wanted && !c.refused.Load() }
@@ -93,7 +96,8 @@ func (c *logClock) note(a *cli.App, more string) {
 			latest.UTC().Format(time.RFC3339Nano))
 	}
 	if c.untimed > 0 {
-		a.Warnf("deadlines were not checked for %s: times are missing in the log, or --timestamp has to name their column", cli.Plural(c.untimed, "step"))
+		a.Warnf("deadlines were not checked for %s: times are missing in the log, or %s", cli.Plural(c.untimed, "step"),
+			cmp.Or(c.timesHint, "--timestamp has to name their column"))
 	}
 	if n := c.stepless.Load(); n > 0 {
 		a.Warnf("deadlines were not checked for %s without a new step, since the cluster is too old for that: upgrade all nodes", cli.Plural(n, "instance"))
