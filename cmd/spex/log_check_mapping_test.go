@@ -82,7 +82,8 @@ func TestLogCheckSortsTheRecordsOfAMapping(t *testing.T) {
 		says                              []string
 	}{
 		{name: "newest first, with equal times", logs: []string{"a send 30, a weigh 10, a book 10"}, flags: strict},
-		{name: "any order in two files", logs: []string{"a send 50, b weigh 21, a book 00", "b send 40, a weigh 20, b book 01"}, flags: strict},
+		{name: "any order in two files", logs: []string{"a send 50, b weigh 21, a book 00", "b send 40, a weigh 20, b book 01"},
+			flags: strict},
 		{name: "a fault in two files", logs: []string{"a weigh 20, b send 40", "a book 00, b book 01"}, status: 1,
 			says: []string{"1 of 2 instances conform", "booked --[send]-> sent 1 1 b, 1.log:2", "deviations in 1 of 2 instances"}},
 		{name: "equal times in two files", logs: []string{"a book 00, a send 10", "a weigh 10"}, says: []string{"!DEVIATION"}},
@@ -90,7 +91,8 @@ func TestLogCheckSortsTheRecordsOfAMapping(t *testing.T) {
 		{name: "equal times in a file without order", logs: []string{"a send 10, a book 00, a weigh 10"}, says: []string{"!DEVIATION"}},
 		{name: "equal times in a sorted file", logs: []string{"a book 00, a send 10, a weigh 10"}, status: 1, says: []string{"a, 1.log:2"}},
 		{name: "a copy counts once", logs: []string{"a weigh 10, a book 00", "a weigh 10, a book 00, a send 20"}, flags: strict},
-		{name: "an event counts once", stepKeys: ", event_id: e.no", logs: []string{"a weigh 10 2, a book 00 1, a weigh 10 2"}, flags: strict},
+		{name: "an event counts once", stepKeys: ", event_id: e.no", logs: []string{"a weigh 10 2, a book 00 1, a weigh 10 2"},
+			flags: strict},
 		{name: "positions before times", stepKeys: ", position: e.no", logs: []string{"a send 10 3, a weigh 30 2, a book 00 1"},
 			says: []string{"in 4 steps"}},
 		{name: "any skew", keys: "clock_skew: any", logs: []string{"a book 00, a weigh 30, a send 10"}, says: []string{"in 4 steps"}},
@@ -108,10 +110,11 @@ func TestLogCheckSortsTheRecordsOfAMapping(t *testing.T) {
 		{name: "held", keys: "unknown: hold", logs: []string{"a book 00, b send 01"}, flags: strict, status: 1,
 			says: []string{"step that waits 1 1 b, 1.log:2"}},
 		{name: "held until its cause", stepKeys: `, event_id: e.no, after: 'e.do == "send" ? "2" : ""'`,
-			logs: []string{"a book 00 1, a send 01 3, a weigh 02 2, b book 00 1, b send 01 3"}, says: []string{"step that waits 1 1 b, 1.log:5"}},
+			logs: []string{"a book 00 1, a send 01 3, a weigh 02 2, b book 00 1, b send 01 3"},
+			says: []string{"step that waits 1 1 b, 1.log:5"}},
 		{name: "dropped", stepKeys: ", position: e.no", logs: []string{"a book 00 1, a weigh 01 2, a send 02 2"}, status: 1,
 			says: []string{"out of order 1 1 a, 1.log:3"}},
-		{name: "refused", stepKeys: ", event_id: e.no", logs: []string{"a book 00 1, a weigh 01 1"}, status: 1,
+		{name: "refused", stepKeys: ", event_id: e.no", logs: []string{"a book 00 1, a weigh 01 1"}, flags: strict, status: 1,
 			says: []string{"refused step 1 1 a, 1.log:2"}},
 		{name: "a rule that never ran", spec: "rules: [{name: once, action: send, require: count.send == 0}]", logs: []string{"a book 00"},
 			flags: strict, status: 1, says: []string{`rule "once" has not run`}},
@@ -132,7 +135,9 @@ func TestLogCheckHasOneReport(t *testing.T) {
 	s := session{t, newShell(nil)}
 	s.write("parcel.yaml", bookingSpec+"rules: [{name: soon, action: weigh, expect: send, within: 10m}]")
 	s.parcels("", "", "c weigh 45, b weigh 12, a send 11, c book 02, b book 01, a book 00")
-	s.says("log check 1.log parcel.yaml --case id --activity do --timestamp at --actions-only --out direct.csv", 1, "1 of 3 instances conform")
+	// The clock of the test is before the log, and would be its end.
+	const columns = " --case id --activity do --timestamp at --actions-only --until 2020-01-01T10:45:00Z"
+	s.says("log check 1.log parcel.yaml --out direct.csv"+columns, 1, "1 of 3 instances conform")
 	s.says("log check m.yaml parcel.yaml --out mapped.csv", 1, "1 of 3 instances conform")
 	rows := func(name string) []string {
 		text, err := os.ReadFile(name)
@@ -144,7 +149,8 @@ func TestLogCheckHasOneReport(t *testing.T) {
 	if direct, mapped := rows("direct.csv"), rows("mapped.csv"); len(direct) != 3 || !slices.Equal(direct, mapped) {
 		t.Errorf("the log has the findings\n%s\nand through the mapping\n%s", direct, mapped)
 	}
-	s.says("log check m.yaml parcel.yaml -o json", 1, `"deviating_cases": 2`, `"events": 6`, `"file": "1.log"`, `"mapping": "parcels"`, `"records": 6`)
+	s.says("log check m.yaml parcel.yaml -o json", 1, `"deviating_cases": 2`, `"events": 6`, `"file": "1.log"`,
+		`"mapping": "parcels"`, `"records": 6`)
 }
 
 // For random specifications and records, log check lists what a server lists after ingest, where the oracle checks it. That also

@@ -109,7 +109,8 @@ func (in *exportInput) order() int {
 // NewExport returns an Export for one run. It keeps the steps in an empty file, which the caller closes and removes after the run.
 func NewExport(file *os.File) *Export {
 	return &Export{
-		Untimed: map[string]int64{}, file: file, writer: bufio.NewWriter(file), numbers: map[string]int{}, unchecked: map[string][]Unchecked{},
+		Untimed: map[string]int64{}, file: file, writer: bufio.NewWriter(file),
+		numbers: map[string]int{}, unchecked: map[string][]Unchecked{},
 	}
 }
 

@@ -81,7 +81,9 @@ Without the line model: specification, the command learns from the log, on one p
 It finds the first action of each case that the specification does not allow after those
 before it, and reads states only with --state.
 ` + stepsHelp + "\n" + mappingHelp + logfile.Help,
-		Example: "  spex log check orders.csv order.yaml\n  spex log check history.csv order.yaml --sequence id --out deviations.csv --draw order.svg\n  spex log check mapping.yaml order.yaml --out deviations.csv",
+		Example: "  spex log check orders.csv order.yaml\n" +
+			"  spex log check history.csv order.yaml --sequence id --out deviations.csv --draw order.svg\n" +
+			"  spex log check mapping.yaml order.yaml --out deviations.csv",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if beginsWithMapping(args) {
 				return nil

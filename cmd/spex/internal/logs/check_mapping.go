@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -231,8 +230,12 @@ func (m *mappingCheck) report(s *logcheck.Summary, list *spexv1.ListDeviationsRe
 	})
 	for _, d := range list.GetList() { // no history has a lost step, or the first steps of a very long instance
 		if !slices.ContainsFunc(out.Findings, func(g findingGroupJSON) bool { return g.ID == d.GetId() }) && s.Ungrouped == 0 {
+			kind := d.GetKind()
+			if kind == triage.Step {
+				kind = string(logcheck.Forbidden)
+			}
 			out.Findings = slices.Insert(out.Findings, 0, findingGroupJSON{
-				ID: d.GetId(), Spec: d.GetSpec(), Finding: strings.Replace(d.GetKind(), triage.Step, string(logcheck.Forbidden), 1), Rule: d.GetRule(),
+				ID: d.GetId(), Spec: d.GetSpec(), Finding: kind, Rule: d.GetRule(),
 				Count: int64(d.GetCount()), Cases: 1, Case: d.GetLastInstance(), Reason: d.GetExplanation(), caption: triage.Caption(d),
 			})
 		}

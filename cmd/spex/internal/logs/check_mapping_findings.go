@@ -115,7 +115,8 @@ func (m *mappingCheck) addHistory(ctx context.Context, res *logcheck.Result, in 
 		}
 		if first := page.GetFirstKeptSeq(); first > 1 && token == "" {
 			why := fmt.Sprintf("Its first %d steps were checked, but their findings are not listed one by one.", first-1)
-			res.Findings = append(res.Findings, notChecked(logcheck.Finding{Spec: in.Spec, Case: in.Id}, "lines of a very long instance", why))
+			at := logcheck.Finding{Spec: in.Spec, Case: in.Id}
+			res.Findings = append(res.Findings, notChecked(at, "lines of a very long instance", why))
 		}
 		for _, step := range page.GetSteps() {
 			addStep(res, findingAt(m.export.PlaceOf(step.TraceId), in.Spec, in.Id), step)
@@ -129,8 +130,8 @@ func (m *mappingCheck) addHistory(ctx context.Context, res *logcheck.Result, in 
 func addStep(res *logcheck.Result, at logcheck.Finding, step *spexv1.Step) {
 	at.Time, at.Step = view.TimeJSON(step.EventTime).Time(), model.Transition{From: step.FromState, Action: step.Action, To: step.State}
 	forbidden := ""
-	if step.Conformance == conformance.Forbidden {
-		forbidden = cmp.Or(step.RunViolation.GetExplanation(), step.Judgement.GetExplanation())
+	if step.Conformance == conformance.Forbidden { // it has neither explanation if it only breaks a rule
+		forbidden = cmp.Or(step.Judgement.GetExplanation(), step.RunViolation.GetExplanation())
 	}
 	if step.Seq > 1 {
 		res.Events.Count(step.Conformance)

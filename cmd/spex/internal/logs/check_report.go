@@ -82,7 +82,7 @@ type logReadingJSON struct {
 // findingGroupJSON counts the findings of one kind about one transition, rule or state. The fields from Transition on describe an example.
 type findingGroupJSON struct {
 	ID             string              `json:"id"`               // the id that the deviation has in a cluster; empty for what was not checked
-	Finding        string              `json:"finding"`          // `forbidden`, `rule_broken`, `rule_overdue`, `timeout`, `rule_unchecked`, `rival_column` or `not_checked`
+	Finding        string              `json:"finding"`          // `forbidden`, `rule_broken`, `rule_overdue`, `timeout`, `rule_unchecked`, `rival_column` or `not_checked`; with a mapping also `lost`, for a held step that could not be applied
 	Rule           string              `json:"rule"`             // empty for transitions and timeouts
 	Count          int64               `json:"count"`            // the number of findings
 	Cases          int64               `json:"cases"`            // the number of their cases
@@ -154,7 +154,8 @@ func (c *logCheck) logReport(path string, log *eventlog.Log, s *logcheck.Summary
 	out, columns, counts := c.newReport(s, s.List(), c.definition), log.Columns(), log.Counts()
 	out.File, out.SequenceColumn, out.Lines, out.headline = path, log.SequenceColumn(), linesToJSON(counts), s.Headline()
 	out.Notes = append(log.Notes(), out.Notes...)
-	out.Reading = logReadingJSON{Mode: string(c.reading.Mode()), Case: columns.Case, Timestamp: columns.Timestamp, Sequence: columns.Sequence}
+	out.Reading = logReadingJSON{Mode: string(c.reading.Mode()), Case: columns.Case, Timestamp: columns.Timestamp}
+	out.Reading.Sequence = columns.Sequence
 	out.Reading.Action, out.Reading.State, out.Reading.OldState = c.reading.Columns()
 	if c.reading.Decided() { // log info has no specification, and cannot tell
 		out.facts = append(out.facts, [2]string{"read as", c.reading.String()})
