@@ -71,6 +71,8 @@ type spooledStep struct {
 	hasVersion, isMark, hasList bool
 	// isTied is set if the step has the time of its neighbour, and nothing proves their order.
 	isTied bool
+	// isAdrift is set for a mark whose time is unreadable, and whose line tells nothing of its place.
+	isAdrift bool
 }
 
 // exportInput is one file of an Export.
@@ -86,7 +88,7 @@ type direction struct{ earlier, later int }
 
 func (d *direction) see(before, s spooledStep) {
 	switch {
-	case before.time == 0 || s.time == 0 || before.input != s.input || before.record == s.record:
+	case before.time == 0 || before.input != s.input || before.record == s.record:
 	case s.time < before.time:
 		d.earlier++
 	case s.time > before.time:
@@ -194,16 +196,28 @@ func (e *Export) keep(steps []*spexv1.TransitionRequest, r *source.Record, hasLi
 			e.Untimed[step.Spec]++
 		}
 		n, known := e.numbers[step.Id]
-		if known {
-			in.ofInstances.see(e.instances[n][len(e.instances[n])-1], s)
-		} else {
+		if !known {
 			n = len(e.instances)
 			e.numbers[strings.Clone(step.Id)], e.instances = n, append(e.instances, nil)
 		}
-		in.ofAll.see(in.last, s)
-		in.last, e.instances[n] = s, append(e.instances[n], s)
+		if s.time != 0 {
+			in.ofInstances.see(lastTimed(e.instances[n]), s)
+			in.ofAll.see(in.last, s)
+			in.last = s
+		}
+		e.instances[n] = append(e.instances[n], s)
 	}
 	return nil
+}
+
+// lastTimed returns the last step that has a time, or the zero value.
+func lastTimed(steps []spooledStep) spooledStep {
+	for _, s := range slices.Backward(steps) {
+		if s.time != 0 {
+			return s
+		}
+	}
+	return spooledStep{}
 }
 
 // withoutCopies removes the steps of an instance whose lines an earlier file has had too. The cluster would know them by their positions,
@@ -222,9 +236,9 @@ func withoutCopies(steps []spooledStep) (rest []spooledStep, copies int64) {
 	return rest, copies
 }
 
-// sort puts the steps of an instance into the order of their positions if the mapping has given one to each, and else into that of their
+// sort returns the steps of an instance in the order of their positions if the mapping has given one to each, and else in that of their
 // times. They stay as they are if a step has no time, or if the mapping's clock_skew explains all times that go back.
-func (e *Export) sort(steps []spooledStep, skew mapping.ClockSkew) {
+func (e *Export) sort(steps []spooledStep, skew mapping.ClockSkew) []spooledStep {
 	byVersion, byTime := true, true
 	var latest, back int64
 	for _, s := range steps {
@@ -235,17 +249,18 @@ func (e *Export) sort(steps []spooledStep, skew mapping.ClockSkew) {
 		}
 	}
 	if !byVersion && (!byTime || skew.Explains(time.Duration(back))) {
-		return
+		return steps
 	}
 	hasKey := func(s spooledStep) bool { return byVersion && s.hasVersion || !byVersion && s.time != 0 }
 	first := slices.IndexFunc(steps, hasKey)
 	if first < 0 {
-		return
+		return steps
 	}
 	for i := range steps {
 		if !hasKey(steps[i]) { // a mark with an unreadable key stays beside its neighbour
 			neighbour := steps[max(i-1, first)]
 			steps[i].time, steps[i].version = neighbour.time, neighbour.version
+			steps[i].isAdrift = e.inputs[steps[i].input].order() == 0 || steps[0].input != steps[len(steps)-1].input
 		}
 	}
 	slices.SortStableFunc(steps, func(a, b spooledStep) int {
@@ -263,6 +278,31 @@ func (e *Export) sort(steps []spooledStep, skew mapping.ClockSkew) {
 			a.isTied, b.isTied = true, true
 		}
 	}
+	return spreadMarks(steps)
+}
+
+// maxSpread bounds the marks that spreadMarks makes for an instance.
+const maxSpread = 10_000
+
+// spreadMarks repeats the marks that are adrift around each record of an instance, since their steps may be missing anywhere.
+func spreadMarks(steps []spooledStep) (spread []spooledStep) {
+	var adrift []spooledStep
+	for _, s := range steps {
+		if s.isAdrift {
+			adrift = append(adrift, s)
+		}
+	}
+	if len(adrift) == 0 || len(adrift)*len(steps) > maxSpread {
+		return steps
+	}
+	steps = slices.DeleteFunc(steps, func(s spooledStep) bool { return s.isAdrift })
+	for i, s := range steps {
+		if i == 0 || s.record != steps[i-1].record {
+			spread = append(spread, adrift...)
+		}
+		spread = append(spread, s)
+	}
+	return append(spread, adrift...)
 }
 
 // writerOf returns a number that two steps share if the order of their lines decides between equal times.
@@ -285,7 +325,7 @@ func (p *Pipeline) sendExport(ctx context.Context) error {
 		steps, copies := withoutCopies(e.instances[i])
 		e.instances[i] = nil
 		p.count(func(c *Counts) { c.Effects[client.EffectAlreadyRead] += copies })
-		e.sort(steps, p.Mapping.ClockSkew)
+		steps = e.sort(steps, p.Mapping.ClockSkew)
 		for len(steps) > 0 {
 			n := 1
 			for n < len(steps) && steps[n].record == steps[0].record && steps[n].offset > steps[n-1].offset {
@@ -315,6 +355,9 @@ func (p *Pipeline) sendRecord(ctx context.Context, spooled []spooledStep, number
 		}
 		if step.Position.GetGlobal() {
 			step.Position.Major = number
+		}
+		if s.isAdrift { // or its copies would count once
+			step.RequestId = ""
 		}
 		if s.isTied && step.Sender.GetReplica() == "" { // Spex tries both orders for the steps of two processes
 			step.Sender = &typesv1.Sender{Replica: strconv.Itoa(p.Export.writerOf(s))}
