@@ -42,7 +42,7 @@ func TestEveryFieldOfAnObservationNeedsItsLevel(t *testing.T) {
 		filled.Field(r, fields.Get(i), "text")
 		level := uint32(fsm.LevelRules)
 		if r.Reading != nil {
-			level = feature.AllHoles // that of its newest field
+			level = feature.SeveralStreams // that of its newest field
 		} else if r.Past != nil {
 			level = feature.FinalAction // that of its newest field
 		} else if protocol.AboutRows(r) {

@@ -13,7 +13,7 @@ import (
 )
 
 // otherSourceIsBehind reports whether a step of spex ingest may be skipped for want of its instance, while another source of its
-// specification has not read as far as the step. See statev1.Observation.SourceBehind.
+// specification, or another stream of its own source, has not been read as far as the step. See statev1.Observation.SourceBehind.
 func otherSourceIsBehind(r *spexv1.TransitionRequest, watermarks []*statev1.Watermark) bool {
 	if !mayAwaitSource(r) {
 		return false
@@ -21,16 +21,20 @@ func otherSourceIsBehind(r *spexv1.TransitionRequest, watermarks []*statev1.Wate
 	own, _, _ := strings.Cut(r.GetPosition().GetSource(), "/")
 	happened := cmp.Or(r.GetReading().GetCommitTime(), batch.UnixNanos(r.GetEventTime()), math.MaxInt64)
 	for _, w := range watermarks {
-		if w.GetSource() != own && (w.GetCatchingUp() || w.GetUntil() < happened) {
+		mayHaveMore := w.GetSource() != own || r.GetReading().GetSeveralStreams()
+		if mayHaveMore && (w.GetCatchingUp() || w.GetUntil() < happened) {
 			return true
 		}
 	}
 	return false
 }
 
-// mayAwaitSource reports whether the watermarks decide about a step if its instance is unknown.
+// mayAwaitSource reports whether the watermarks decide about a step if its instance is unknown, or about a deletion.
 func mayAwaitSource(r *spexv1.TransitionRequest) bool {
-	maySkip := (r.GetAdopt() || r.GetSkipUnknown()) && !r.GetForget()
+	if r.GetForget() {
+		return r.GetReading().GetSeveralStreams()
+	}
+	maySkip := r.GetAdopt() || r.GetSkipUnknown()
 	return r.GetReading() != nil && maySkip && len(r.GetAfter()) == 0
 }
 

@@ -166,17 +166,6 @@ func adoptionDistance(version *judge.SpecVersionState, a, b *statev1.Step) int {
 	return 2
 }
 
-// anyAdoptionDue reports whether the held outbox rows of some identifier are about to adopt its instance, since the watermarks in h have
-// passed the earliest of them.
-func (g earlyOutboxRowHandler) anyAdoptionDue(h Horizon) (due bool) {
-	g.shard.held.Scan(func(held *heldSteps) bool {
-		due = slices.ContainsFunc(held.steps, heldStep.waitsToAdopt) && !g.shard.sourcesAreBehind(held.key, h) &&
-			held.firstEnd().at <= g.entry.Now+int64(minSourceHold)
-		return !due
-	})
-	return due
-}
-
 // otherSourcesOf returns what the relay of an outbox row says of the specification's other sources: whether they are read past the row's
 // time, or are behind.
 func otherSourcesOf(c *statev1.Step) typesv1.OtherSources {

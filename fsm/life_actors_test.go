@@ -592,6 +592,9 @@ func (l *life) drawRecord(w workflow, key fsm.Key, source string) *spexv1.Transi
 	switch {
 	case source != "database":
 		r.Reading.SkewMillis, r.Reading.AllowedSkewMillis = 1, 2000
+		if source == "log/1" && r.Adopt && r.Once == nil && l.level() >= feature.EarliestBegins {
+			r.Adopt, r.Begins, r.Reading.WholeHistory = false, true, true
+		}
 	case l.level() >= feature.Proof:
 		r.Reading.Database, r.Reading.CommitTime = 1, l.now.UnixNano()
 		r.Reading.RowTime = pick(l, 0, l.now.Add(-4*time.Minute).UnixNano())

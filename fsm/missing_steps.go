@@ -77,7 +77,8 @@ func (m missingStepRecorder) recordStep(c *statev1.Step, reason string, arrived 
 func (m missingStepRecorder) recordNotice(notice missingStepNotice) {
 	c := notice.step
 	mode := c.GetObservation().GetMode()
-	noStep := mode > statev1.Observation_MODE_BEGINS || mode == statev1.Observation_MODE_BEGINS && c.GetAction() == ""
+	onlyCreates := mode == statev1.Observation_MODE_BEGINS && c.GetAction() == "" && !c.GetObservation().GetReading().GetWholeHistory()
+	noStep := mode > statev1.Observation_MODE_BEGINS || onlyCreates
 	if !m.active() || judge.FromLog(c) || noStep {
 		return
 	}
@@ -146,10 +147,10 @@ func (m missingStepRecorder) excuseBy(rec *judge.InstanceRecord, version *judge.
 	}
 	x := judge.FaultExcuser{Judge: m.judge, Version: version, Key: rec.Key, In: in}
 	first := x.FirstSeqAfterMissing(missing)
-	var revision *judge.HistoryRevision
+	revision := m.judge.ReviseMissedBeginning(rec, version, draft)
 	// A replay cannot reach the steps from before a migration, nor those that have left the history.
 	inReach := in.Migrated < first && !x.AnyForgotten(x.EarliestRecentMissing(missing))
-	if inReach && first <= in.Seq && m.judge.ReordersSteps(version, in) {
+	if revision == nil && inReach && first <= in.Seq && m.judge.ReordersSteps(version, in) {
 		revision = m.judge.Revise(rec, version, &draft, in.FirstRankFrom(first))
 	}
 	in.Missing = draft.Missing

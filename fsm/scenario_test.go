@@ -541,7 +541,8 @@ func observedText(effect typesv1.Effect, kind typesv1.StepKind, o Outcome, judge
 // beginning of the scenario, and `db=1` makes it the time of a commit in that database, unless `commit=3s` gives that. `doubt=20s`
 // is the doubt about the time, and `by=a pid=1` the replica and its process, and `v=1` the version of a row.
 // With `missing=refused`, the shard only hears that the step is missing, and with `time=unknown` that its time is unreadable.
-// `record=bad` stands for a record of a source that ingest could not map.
+// `record=bad` stands for a record of a source that ingest could not map. `log=plain` is a record of a file, `log=whole` one of
+// a whole history, and `log=ahead` one that was read while another file was behind.
 func TestOrderScenarios(t *testing.T) {
 	machinetest.RunScenarios(t, "testdata/order/*.txt", func(s *scenario) {
 		m := NewShard()
@@ -587,6 +588,13 @@ func timedLine(a args, m *Shard) *statev1.Command {
 		if a.Value("commit") != "" {
 			o.Reading.CommitTime = base.Add(a.Duration(a.Value("commit"))).UnixNano()
 		}
+	}
+	if o, log := cmd.GetStep().GetObservation(), a.Value("log"); log != "" { // a record that only its time orders
+		o.Reading = &typesv1.Reading{
+			First: true, Last: true, Mapping: 1, SkewMillis: 1000, AllowedSkewMillis: 300_000,
+			WholeHistory: log == "whole", Skipped: a.Value("record") == "bad", Database: o.Reading.GetDatabase(),
+		}
+		o.SourceBehind = log == "ahead"
 	}
 	return cmd
 }

@@ -77,7 +77,7 @@ func (s *Shard) DueWithoutPrunes(now time.Time, limit int, h Horizon) (due []Due
 }
 
 // Unreported reports whether the leader's timers have yet to act on something that may become a finding: a deadline or a timeout lies
-// before both now and its specification's watermark in h, or held rows of an outbox have waited long enough to adopt their instance.
+// before both now and its specification's watermark in h, or held steps have waited long enough for the sources.
 func (s *Shard) Unreported(now time.Time, h Horizon) bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -92,7 +92,7 @@ func (s *Shard) Unreported(now time.Time, h Horizon) bool {
 	if err := d.run(judge.PruneDeadline); err != nil {
 		s.fail(err)
 	}
-	return len(d.passed.Items) > 0 || s.earlyOutboxRows().anyAdoptionDue(h)
+	return len(d.passed.Items) > 0 || s.sourceWaits().anyDue(h)
 }
 
 // listDue lists up to limit ended holds and passed deadlines, or else returns the next deadline. It leaves out the kinds of deadline from
@@ -107,7 +107,7 @@ func (s *Shard) listDue(now time.Time, limit int, h Horizon, kindLimit judge.Dea
 			soonest = e.at
 			return false
 		}
-		if s.sourcesAreBehind(e.key, h) {
+		if s.sourceWaits().areBehind(e.key, h) {
 			return true
 		}
 		due = append(due, Due{Ref: StepRef{Key: e.key}, Held: true, At: time.Unix(0, e.at)})

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/requests"
@@ -463,7 +461,7 @@ func (s *Shard) removeHeldAfterUnknownSteps(key Key) []heldStep {
 	return s.removeHeld(key, func(rec *judge.InstanceRecord, st heldStep) bool {
 		first := !done && followsUnknownSteps(st.cmd) && len(judge.WithoutID(missing, st.cmd.GetRequestId())) == 0 &&
 			len(s.findCauses(rec, st.cmd).missing) == 0
-		first = first && !s.lacksBeginning(rec, st.cmd)
+		first = first && !s.lacksBeginning(rec, st.cmd) && !s.sourceWaits().isDeletion(st.cmd)
 		done = done || first
 		return first
 	})
@@ -575,7 +573,9 @@ func (s *Shard) adjustHoldsAtBeginning(rec *judge.InstanceRecord) {
 	timeout := int64(s.causeTimeout(rec))
 	steps := slices.Clone(h.steps)
 	for i := range steps {
-		steps[i].until = steps[i].arrived + timeout
+		if !s.sourceWaits().endsWithSources(steps[i].cmd) {
+			steps[i].until = steps[i].arrived + timeout
+		}
 	}
 	s.setHeld(rec.Key, steps)
 	if s.machine.Level >= feature.HeldApart {
@@ -593,51 +593,12 @@ func (s *Shard) loseForeignHeldSteps(key Key, spec string) {
 	}
 }
 
-// minSourceHold is the shortest time for which an observation is held while another source, which may begin its instance, is behind.
-const minSourceHold = time.Second
-
-// skipOrHold handles an observation that finds no instance, and neither begins nor adopts one. Usually it is skipped. But while another
-// source of the specification has not been read as far, that source may still begin the instance. So the shard holds the observation until
-// the instance begins, or all sources have read past it. Only the leader knows the watermarks: it sets source_behind in the command, and
-// proposes the end of the hold.
-func (s *Shard) skipOrHold(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
-	switch o := c.GetObservation(); {
-	case !o.GetSourceBehind():
-	case slices.Contains(c.GetAfter(), spec.Initialisation): // the observation was held, and its hold has ended
-	case s.hasSpareHolds(key):
-		held := proto.CloneOf(c) // the decoder of log entries reuses the memory of c
-		held.After = []string{spec.Initialisation}
-		return s.holdStep(rec, key, held)
-	}
-	return s.storeNoStep(key, rec, c, req, judge.EffectSkipped)
-}
-
 // hasSpareHolds reports whether the shard can hold a step that names no cause, and only waits for its instance to begin. The held steps
 // must fill less than half of the identifier's and the shard's limits; the other half is for steps with causes. If not, the step goes on
 // without a hold, and is not refused: a source that waited for capacity would keep its own watermark from moving, and so these holds from
 // ending.
 func (s *Shard) hasSpareHolds(key Key) bool {
 	return len(s.heldStepsOf(key).all()) < MaxHeldOfOne/2 && s.heldCount < MaxHeld/2 && s.heldBytes < MaxHeldBytes/2
-}
-
-// sourcesAreBehind reports whether a held step of an identifier must go on waiting, because it waits for other sources and their watermark
-// in h has not reached it. Of the steps that wait to adopt the instance, only the earliest counts: once the sources have passed it, the
-// wait is over.
-func (s *Shard) sourcesAreBehind(key Key, h Horizon) bool {
-	waits := func(st heldStep) bool {
-		return st.awaitsSource() && h.Of(SpecKey{Namespace: key.Namespace, Name: st.cmd.GetObservation().GetSpec()}) < st.happened()
-	}
-	steps := s.heldStepsOf(key).all()
-	return slices.ContainsFunc(steps, waits) && !slices.ContainsFunc(steps, func(st heldStep) bool { return st.waitsToAdopt() && !waits(st) })
-}
-
-// awaitsSource reports whether a step is held because another source of its specification is behind, and may still begin its instance.
-func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourceBehind() }
-
-// waitsToAdopt reports whether a held step is a row of an outbox that can adopt its unknown instance, but waits because another source may
-// have an earlier step. In the end, the earliest of these rows adopts the instance (earlyOutboxRowHandler.adoptByFirst).
-func (st heldStep) waitsToAdopt() bool {
-	return st.awaitsSource() && adopts(st.cmd) && otherSourcesOf(st.cmd) != typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED
 }
 
 // reportLostStep counts and reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier's record

@@ -135,6 +135,10 @@ func (s *Shard) applyNewObservation(key Key, rec *judge.InstanceRecord, c *state
 	if !positionProvesNew(rec, o.GetPosition()) && s.mayHaveForgottenID(key, rec, id) {
 		return refuseForgottenID(id)
 	}
+	if s.heldStepsOf(key) != nil {
+		s.sourceWaits().takeDeletionBefore(key, c)
+		rec = s.loadRecord(key)
+	}
 	if res, waits := s.earlyOutboxRows().holdOrRefuse(key, rec, c); waits {
 		return res
 	}
@@ -243,7 +247,11 @@ func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req
 	case in == nil && mayBegin(o):
 		return s.beginObserved(key, rec, c, req)
 	case in == nil:
-		return s.skipOrHold(key, rec, c, req)
+		return s.sourceWaits().skipOrHold(key, rec, c, req)
+	case s.sourceWaits().waitedInVain(rec, c, req):
+		return s.sourceWaits().skip(key, c, req, in.Adopted)
+	case s.sourceWaits().holdDeletion(rec, c, &req):
+		return Result{Value: s.noStepAnswer(key, rec, judge.EffectForgotten)} // the sender checks in which state the row was deleted
 	case o.GetMode() == statev1.Observation_MODE_FORGET:
 		if s.machine.Level >= feature.EventTime { // report deadlines from before the deletion that still wait for a watermark
 			s.fireDeadlines(rec, cmp.Or(req.EventTime, req.Arrived))
@@ -251,6 +259,7 @@ func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req
 		s.judge.WithdrawPurge(rec, o.GetReading(), &req)
 		return s.storeNoStep(key, rec, c, req, judge.EffectForgotten)
 	}
+	c = in.WithoutRepeatedCreation(c)
 	p := s.pipelineFor(rec, s.judge.Spec(in.Spec), c)
 	if novelty := in.Novelty(c); novelty != rows.New {
 		return p.finish(p.judgeWithRows(nil, novelty, &req), &req)
@@ -280,11 +289,11 @@ func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Ste
 		if rec != nil && rec.Spec.Name == version.Key.Name && o.GetMode() == statev1.Observation_MODE_ADOPT && version.HasState(rec.PrunedIn) {
 			ended = rec.PrunedIn
 		}
-		first, continues = judgingVersion.FirstStepFor(c, ended)
+		first, continues = s.judge.FirstStepAfter(rec.MissingFor(version.Key.Name), judgingVersion, c, ended)
 	}
 	switch {
 	case first.T.To == "" && first.Kind == judge.StepAdopted:
-		return s.skipOrHold(key, rec, c, req)
+		return s.sourceWaits().skipOrHold(key, rec, c, req)
 	case first.T.To == "":
 		return refuseNoInitialState(version)
 	case o.GetMode() == statev1.Observation_MODE_ADOPT && (rows.Keys{}).Judge(c.GetAction(), o.GetOnce(), nil, true) == rows.MaybeRepeated:
@@ -317,6 +326,7 @@ func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Ste
 		req.SetFlag(judge.NewestSoFar, len(req.MissingCauses) == 0)
 		req.SetFlag(judge.GuessedBeginning, req.HasFlag(judge.Movable) && o.GetMode() == statev1.Observation_MODE_ADOPT && ended == "")
 	}
+	s.judge.NoteClaim(&req.OrderEvidence, version, c, continues)
 	p := s.pipelineFor(next, version, nil)
 	res := p.finish(p.judgePlanned(append([]judge.StepFromObservation{first}, rest...), req), &req)
 	s.instanceBegan(next, first.T.To)
@@ -398,8 +408,12 @@ func (s *Shard) lacksBeginning(rec *judge.InstanceRecord, c *statev1.Step) bool 
 		len(judge.WithoutID(c.GetAfter(), spec.Initialisation)) > 0 {
 		return false
 	}
-	// If the step and the adoption have one source, waiting is useless: the beginning would have arrived before both.
+	// If the step and the adoption have one source, waiting is useless: the beginning would have arrived before both. Records that only
+	// their times order count as those of one source, unless a stream is behind.
 	oneSource := req.HasFlag(judge.FromSource) && first.HasFlag(judge.FromSource) && req.Source == first.Source
+	if req.Source == 0 && s.sourceWaits().endsWithSources(c) {
+		oneSource = false
+	}
 	// If only the order of arrival gives the step's order within its source, a hold would lose that order.
 	onlyByArrival := req.Source != 0 && req.Database == 0 && !req.HasFlag(judge.HasVersion)
 	if oneSource || onlyByArrival {

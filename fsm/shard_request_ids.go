@@ -150,8 +150,11 @@ func observationHash(c *statev1.Step, time string) (hash uint64, differs bool) {
 	if o.GetFromState() == "" && o.GetMode() < statev1.Observation_MODE_BEGINS {
 		return 0, false
 	}
-	mode := max(o.GetMode(), statev1.Observation_MODE_ADOPT)
-	return requests.HashOf(requests.Observe, c.GetAction(), c.GetToState(), time, c.GetData(), o.GetFromState(), strconv.Itoa(int(mode))), true
+	mode, from := max(o.GetMode(), statev1.Observation_MODE_ADOPT), o.GetFromState()
+	if o.GetReading().GetWholeHistory() { // the first copy may be from a release that sent no old state with such a record
+		from = ""
+	}
+	return requests.HashOf(requests.Observe, c.GetAction(), c.GetToState(), time, c.GetData(), from, strconv.Itoa(int(mode))), true
 }
 
 // PutBehind keeps two consecutive steps of a batch in order. It changes the later command, the parameter step, so that it fails unless the

@@ -244,7 +244,9 @@ func (s *Shard) applyLateInit(rec *judge.InstanceRecord, c *statev1.InitInstance
 	}
 	t := model.Init(cmp.Or(c.GetInitialState(), version.Definition.GetInitialState()))
 	req := judge.StepRequest{ID: c.GetRequestId(), RequestKind: requests.Init, Hash: hash, StepPayload: payloadOfInit(c), Arrived: s.machine.Now}
-	revision := s.judge.ReviseBeginning(rec, version, judge.Step{T: &t, Time: s.machine.Now, StepPayload: req.StepPayload}, rules.DataOf(c.GetMeta()))
+	draft := *rec.Live
+	draft.Meta = s.judge.MergeData(rules.DataOf(c.GetMeta()), draft.Meta)
+	revision := s.judge.ReviseBeginning(rec, version, &draft, judge.Step{T: &t, Time: s.machine.Now, StepPayload: req.StepPayload}, nil)
 	if revision == nil {
 		return res, false
 	}

@@ -68,7 +68,9 @@ func (p *stepPipeline) take(req *judge.StepRequest) Result {
 		defer p.shard.missingSteps().uncountArrivedCause(p.rec, missingBefore, p.cmd.GetRequestId())
 	}
 
-	// 3. Find where in the history the step belongs. This stage only reads (step_pipeline_insertion.go).
+	// 3. Find where in the history the step belongs (step_pipeline_insertion.go). A later record that has only repeated a state may be a
+	// step after this one, so it is added first (step_pipeline_late.go).
+	p.restoreRepeats(req)
 	at := p.findInsertionPoint(req)
 
 	// 4. Judge the step there: at the end of the history (this file), or at an earlier rank, by a replay (step_pipeline_late.go).
@@ -157,7 +159,7 @@ func (p *stepPipeline) judgeAt(at insertionPoint, req judge.StepRequest) stepIns
 	}
 	switch at.kind {
 	case asBeginning:
-		return p.judgeAsBeginning(&req)
+		return p.judgeAsBeginning(at, &req)
 	case asSameEvent:
 		return p.judgeAsSameEvent(at, &req)
 	case besideSameEvent:
@@ -224,6 +226,9 @@ func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) stepInsertionR
 	if len(steps) == 0 && req.HasFlag(judge.ArrivedLate) {
 		p.shard.applyLateSteplessData(version, rec, c, req)
 	} else if len(steps) == 0 && p.judge.ApplySteplessData(version, rec, o, req) {
+		p.shard.storeRecord(rec)
+	}
+	if len(steps) == 0 && p.judge.NoteRepeat(p.in, p.in.Latest(), req) {
 		p.shard.storeRecord(rec)
 	}
 	switch {

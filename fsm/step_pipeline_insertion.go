@@ -74,10 +74,13 @@ const (
 // findInsertionPoint returns the best point in the history for the step of a request. If the instance has recorded the step as missing,
 // that is where the missing step lies. Otherwise the order evidence decides. It changes neither the instance nor the request.
 func (p *stepPipeline) findInsertionPoint(req *judge.StepRequest) (at insertionPoint) {
-	if missingStep := p.missingStepFor(req); missingStep != nil {
-		at = p.insertionAtMissingStep(missingStep, req)
-	} else {
+	switch missingStep := p.missingStepFor(req); {
+	case missingStep == nil:
 		at = p.insertionByEvidence(req)
+	case p.judge.IsRivalClaim(p.in, p.cmd) && req.Precedes(p.in.History.At(1)):
+		at = insertionPoint{kind: asBeginning, evidence: req.OrderEvidence, mayReplay: true, missingStep: missingStep}
+	default:
+		at = p.insertionAtMissingStep(missingStep, req)
 	}
 	at.restrictToLevel(p.entry.Level)
 	return at
@@ -331,6 +334,11 @@ func (p *stepPipeline) fallBack(tried insertionPoint, req judge.StepRequest) ins
 	case atMissingStep:
 		next = p.fallBackFromMissingStep(tried, &req)
 	case asBeginning: // the request could not be the beginning, or it also means a step after the beginning
+		if missingStep := p.missingStepFor(&req); missingStep != nil && tried.missingStep != nil {
+			next = p.insertionAtMissingStep(missingStep, &req)
+			break
+		}
+		tried.missingStep = nil
 		next = p.insertionAmongSteps(tried, &req)
 	case asSameEvent:
 		next.kind = besideSameEvent
@@ -410,7 +418,7 @@ func (p *stepPipeline) gatherEvidence(req *judge.StepRequest) judge.OrderEvidenc
 		return judge.OrderEvidence{}
 	}
 	e := judge.EvidenceOf(p.cmd, req, p.entry.Now)
-	if !e.HasFlag(judge.Movable) || p.omits.misdating {
+	if !e.HasFlag(judge.Movable) || p.omits.misdating || p.judge.IsRivalClaim(p.in, p.cmd) {
 		return e
 	}
 	dated := judge.StepRequest{StepPayload: req.StepPayload, Arrived: req.Arrived, OrderEvidence: e}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -29,10 +30,29 @@ func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) st
 	case revision.Refused != nil:
 		return refusedStep(revision.Refused)
 	case revision.AddsNothing(seq):
+		if p.judge.NoteRepeat(p.in, revision.StepBefore(seq), req) {
+			p.shard.storeRecord(p.rec)
+		}
 		p.shard.applyLateSteplessData(p.version, p.rec, p.cmd, req)
 		return noStep(judge.EffectUnchanged)
 	}
 	return stepInRevision(revision, seq)
+}
+
+// restoreRepeats adds the records to the history that have only repeated a state, if the new step precedes them and may change that state.
+func (p *stepPipeline) restoreRepeats(req *judge.StepRequest) {
+	ofSource := req.HasFlag(judge.Movable) && req.HasFlag(judge.FromSource)
+	if !ofSource || p.entry.Level < feature.RepeatedStates || !p.judge.ReordersSteps(p.version, p.in) {
+		return
+	}
+	for {
+		revision := p.judge.ReviseRepeat(p.rec, p.version, p.cmd)
+		if revision == nil {
+			return
+		}
+		p.judge.CommitRevision(p.rec, revision)
+		p.shard.storeRecord(p.rec)
+	}
 }
 
 // The beginning of an instance may arrive after its first step, or from both a program and a source.
@@ -51,15 +71,17 @@ func (p *stepPipeline) claimsBeginning(req *judge.StepRequest) bool {
 // judgeAsBeginning judges an existing instance again, with a source's record as its beginning. If the record also means a step after the
 // beginning, the revision is committed at once, and the result asks for an insertion point for that step. It also asks for one if the
 // record cannot be the beginning of this instance.
-func (p *stepPipeline) judgeAsBeginning(req *judge.StepRequest) stepInsertionResult {
-	o := p.cmd.GetObservation()
-	first, continues := p.judge.VersionForRequest(p.version, p.in, req).FirstStepFor(p.cmd, "")
+func (p *stepPipeline) judgeAsBeginning(at insertionPoint, req *judge.StepRequest) stepInsertionResult {
+	draft := p.in.DraftWithout(at.missingStep)
+	draft.Meta = p.judge.MergeData(rules.Data(p.cmd.GetObservation().GetMeta()).Normal(), draft.Meta)
+	first, continues := p.judge.FirstStepAfter(draft.Missing, p.judge.VersionForRequest(p.version, p.in, req), p.cmd, "")
 	begin := judge.Step{T: &first.T, Time: p.entry.Now, StepPayload: req.WithoutData(), OrderEvidence: req.OrderEvidence}
-	begin.SetFlag(judge.GuessedBeginning, o.GetMode() == statev1.Observation_MODE_ADOPT)
+	begin.SetFlag(judge.GuessedBeginning, p.cmd.GetObservation().GetMode() == statev1.Observation_MODE_ADOPT)
+	p.judge.NoteClaim(&begin.OrderEvidence, p.version, p.cmd, continues)
 	if !continues {
 		begin.Data = req.Data
 	}
-	revision := p.judge.ReviseBeginning(p.rec, p.version, begin, rules.Data(o.GetMeta()).Normal())
+	revision := p.judge.ReviseBeginning(p.rec, p.version, draft, begin, p.cmd)
 	if revision == nil {
 		return notInserted()
 	}

@@ -253,6 +253,10 @@ func decodeReading(raw []byte, r *typesv1.Reading, names *names) bool {
 			var state string
 			state, ok = names.of(f.Bytes)
 			r.FinishedIn = append(r.FinishedIn, state)
+		case 24<<3 | Number:
+			r.WholeHistory = f.Value != 0
+		case 25<<3 | Number:
+			r.SeveralStreams = f.Value != 0
 		default:
 			return false
 		}

@@ -287,6 +287,13 @@ const (
 	// Stalls: every node shows the stalled replicas of the others as behind. Below this level, a node also reports its own as an alarm,
 	// which earlier releases pass on. No state machine changes.
 	Stalls = 13
+	// EarliestBegins: of the records that claim the beginning of an instance, the earliest has it, and the others are ordinary steps.
+	EarliestBegins = 13
+	// SeveralStreams: a step or a deletion waits for the other streams of its own mapping. A step that is skipped for want of its
+	// instance is missing there if the instance begins after all.
+	SeveralStreams = 13
+	// RepeatedStates: a record that only repeated the state becomes a step if a late record goes before it.
+	RepeatedStates = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -13,6 +13,7 @@ import (
 const (
 	noteOutOfOrder = "records are out of order, as in an export with the newest first, or an older file after a newer one: their steps are dropped. " +
 		"Put them in order, oldest first, and use --read-again. If only clocks differ, set clock_skew in the mapping. " +
+		"An instance with over a hundred steps needs all its records in one topic, with its id as their key, or in one file. " +
 		"With position, a record is also dropped if another one has had its number"
 	noteIgnore = "if the mapping leaves these records out on purpose, it can stay as it is: give 'spex ingest' --ignore VALUE or --ignore any, " +
 		"or mark the entry under NOT CHECKED as known"

@@ -173,6 +173,7 @@ func New(o Options) (*Pipeline, error) {
 		counts: Counts{Conformance: map[string]int64{}}, said: map[obstacleKind]time.Time{}, warned: map[string]bool{},
 		noted: map[string]bool{}, readings: readings{mapping: o.Mapping, spans: map[string]span{}, owed: map[string]debt{}},
 	}
+	p.readings.severalStreams = o.Mapping.Source.Abilities().SeveralStreams && o.Export == nil
 	var seeds []uint32
 	switch {
 	case !o.ReadAgain:
@@ -421,9 +422,7 @@ func (p *Pipeline) pass(steps []*spexv1.TransitionRequest, r *source.Record, has
 	if p.level.Load() < feature.AllHoles {
 		steps, unsent = judged, marks
 	}
-	if p.level.Load() < feature.Purges {
-		unmarkDeletions(steps)
-	}
+	restrictToLevel(steps, p.level.Load())
 	if p.Export != nil {
 		return unsent, p.Export.keep(steps, r, hasList)
 	}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/verdict/provenance"
@@ -26,6 +27,8 @@ type readings struct {
 	mapping *mapping.Mapping
 	// again is when the run began if it reads again, and otherwise 0.
 	again int64
+	// severalStreams is set if the steps of an instance may be read in any order among several topics, partitions or files.
+	severalStreams bool
 	// shared has the messages that steps share. It is nil while the cluster does not know the field.
 	shared atomic.Pointer[[allReadings]*typesv1.Reading]
 	// tellsCommits is set while the cluster knows Reading.database and the times of rows. commits and rows belong to attach.
@@ -50,12 +53,14 @@ type debt struct {
 	until int64
 }
 
-// begin makes steps have readings from now on. recovered is the last recovery that the run knows of.
-func (rs *readings) begin(recovered int64) {
+// begin makes steps have readings from now on. recovered is the last recovery that the run knows of, and level the feature level of the
+// cluster.
+func (rs *readings) begin(recovered int64, level uint32) {
+	severalStreams := level >= feature.SeveralStreams && rs.severalStreams
 	var all [allReadings]*typesv1.Reading
 	for i := range all {
 		all[i] = &typesv1.Reading{First: i&firstStep != 0, Last: i&lastStep != 0, Mapping: rs.mapping.Checksum, Again: rs.again, Recovered: recovered}
-		all[i].SourceTime = i&sourceTime != 0
+		all[i].SourceTime, all[i].SeveralStreams = i&sourceTime != 0, severalStreams
 		if skew := rs.mapping.ClockSkew; i&inOrder == 0 {
 			all[i].SkewMillis, all[i].AllowedSkewMillis = uint64(skew.Any.Milliseconds()), uint64(skew.Allowed.Milliseconds())
 		}
@@ -174,7 +179,7 @@ func (rs *readings) endsEarly() bool {
 // The times of rows are left out unless withTimes is set.
 func merged(shared, own *typesv1.Reading, withTimes bool) *typesv1.Reading {
 	r := &typesv1.Reading{Existed: own.GetExisted(), EarlierState: own.GetEarlierState(), Skipped: own.GetSkipped()}
-	r.Deletion, r.FinishedIn = own.GetDeletion(), own.GetFinishedIn()
+	r.Deletion, r.FinishedIn, r.WholeHistory = own.GetDeletion(), own.GetFinishedIn(), own.GetWholeHistory()
 	if withTimes {
 		r.RowTime, r.RowTimeIsCreation, r.FallbackTime = own.GetRowTime(), own.GetRowTimeIsCreation(), own.GetFallbackTime()
 	}
@@ -186,7 +191,7 @@ func merged(shared, own *typesv1.Reading, withTimes bool) *typesv1.Reading {
 func copyShared(to, from *typesv1.Reading) {
 	to.First, to.Last, to.Mapping = from.First, from.Last, from.Mapping
 	to.SkewMillis, to.AllowedSkewMillis = from.SkewMillis, from.AllowedSkewMillis
-	to.Again, to.Recovered, to.SourceTime = from.Again, from.Recovered, from.SourceTime
+	to.Again, to.Recovered, to.SourceTime, to.SeveralStreams = from.Again, from.Recovered, from.SourceTime, from.SeveralStreams
 	to.Database, to.CommitTime = from.Database, from.CommitTime
 	to.Outbox, to.Round, to.OtherSources, to.OthersStored = from.Outbox, from.Round, from.OtherSources, from.OthersStored
 }

@@ -77,8 +77,9 @@ func (p *Pipeline) meet(v *spexv1.GetVersionResponse) {
 
 // follow notes an answer of the cluster of the run, which may have begun a feature level meanwhile.
 func (p *Pipeline) follow(v *spexv1.GetVersionResponse, asked time.Time) {
-	if v.GetClusterFeatureLevel() >= feature.Readings && p.readings.shared.Load() == nil {
-		p.readings.begin(p.destination.recovered)
+	outdated := p.readings.shared.Load() == nil || p.level.Load() != v.GetClusterFeatureLevel()
+	if v.GetClusterFeatureLevel() >= feature.Readings && outdated {
+		p.readings.begin(p.destination.recovered, v.GetClusterFeatureLevel())
 	}
 	p.readings.tellsCommits.Store(v.GetClusterFeatureLevel() >= feature.Order)
 	p.keepsMemos.Store(v.GetClusterFeatureLevel() >= feature.Memos)

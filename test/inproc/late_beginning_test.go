@@ -1,6 +1,7 @@
 package inproc
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -129,5 +131,76 @@ func testAnEarlyStepFromAWrongClock(t *testing.T) {
 	}
 	if !log.has(`clock="10m0s behind the cluster's"`) {
 		t.Error("the log of the server does not name the clock")
+	}
+}
+
+// Payments are read from one topic, and the sales that they belong to from another topic of the same mapping.
+func TestAStepWaitsForTheOtherStreamsOfItsMapping(t *testing.T) {
+	inBubble(t, testAStepWaitsForTheOtherStreamsOfItsMapping)
+}
+
+func testAStepWaitsForTheOtherStreamsOfItsMapping(t *testing.T) {
+	cl := Start(t, Options{Nodes: 1, Shards: 1}).Client()
+	definition := refundable()
+	definition.Stays[0].Actions = []string{"refund", "note"}
+	definition.Rules = []*typesv1.Rule{{Name: "noted", Actions: []string{"pay"}, Require: "count.note > 0"}}
+	apply(t, cl, definition)
+	reach := func(at *timestamppb.Timestamp) {
+		t.Helper()
+		if _, err := cl.SetWatermark(testContext(t), &spexv1.SetWatermarkRequest{Source: "shop", Specs: []string{"sale"}, ReadUntil: at}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Second)
+	}
+	var offset uint64
+	start := time.Now().Add(-time.Hour)
+	read := func(topic string, after time.Duration, r *spexv1.TransitionRequest) *spexv1.StepResponse {
+		t.Helper()
+		offset++
+		r.Spec, r.EventTime, r.SkipUnknown = "sale", timestamppb.New(start.Add(after)), !r.Begins
+		r.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, Database: 1, SeveralStreams: true}
+		r.Position = &typesv1.Position{Source: "shop/" + topic, Major: offset, Global: true}
+		results, err := cl.TransitionBatch(testContext(t), []*spexv1.TransitionRequest{r})
+		if err != nil || results[0].GetResponse() == nil {
+			t.Fatal(results, err)
+		}
+		return results[0].GetResponse()
+	}
+	instance := func(id string) *spexv1.Instance {
+		t.Helper()
+		resp, err := cl.Get(testContext(t), id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return resp.GetInstance()
+	}
+
+	reach(nil) // the mapping is catching up
+	for _, id := range []string{"new", "old"} {
+		if resp := read("notes", time.Minute, &spexv1.TransitionRequest{Id: id, Action: "note"}); resp.GetHeld() == nil {
+			t.Fatalf("the note of %s does not wait: %v", id, resp)
+		}
+	}
+	for i := range fsm.MaxHeldOfOne / 2 {
+		read("notes", time.Duration(i+1)*time.Second, &spexv1.TransitionRequest{Id: "crowded", Action: "refund"})
+	}
+	if resp := read("notes", time.Minute, &spexv1.TransitionRequest{Id: "crowded", Action: "note"}); resp.GetEffect() != client.EffectSkipped {
+		t.Fatalf("a step for which there is no room is not skipped: %v", resp)
+	}
+	for _, id := range []string{"new", "crowded", "faulty"} {
+		read("sales", 0, &spexv1.TransitionRequest{Id: id, ToState: "open", Begins: true})
+		read("sales", 2*time.Minute, &spexv1.TransitionRequest{Id: id, Action: "pay"})
+	}
+	reach(timestamppb.Now())
+
+	for id, want := range map[string]string{"new": client.ConformanceOK, "crowded": client.ConformanceOK, "faulty": client.ConformanceForbidden} {
+		in := instance(id)
+		if in.GetConformance() != want || (len(in.GetNotChecked().GetReasons()) > 0) != (id == "crowded") {
+			t.Errorf("%s is %s, and not checked for %v", id, in.GetConformance(), in.GetNotChecked())
+		}
+	}
+	list, err := cl.FindDeviations(testContext(t), &spexv1.ListDeviationsRequest{OnlyList: true})
+	if err != nil || slices.ContainsFunc(list.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.Held }) {
+		t.Errorf("a step still waits, although the mapping has caught up: %v, %v", list.GetBlindSpots(), err)
 	}
 }

@@ -168,6 +168,8 @@
 //   - A step without an action gets the first, by name, of the actions that lead to its state: in the specification, or else in the model.
 //     A rule that tells these actions apart is unchecked.
 //
+// If several records say that they begin an instance, the earliest does, whenever it arrives (judge_beginnings.go).
+//
 // # Look-ups
 //
 // A learned model is compared with its specification by bisimilarity, which asks only whether two states have the same future. That cannot

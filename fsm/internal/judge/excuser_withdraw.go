@@ -44,6 +44,10 @@ func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep)
 			}
 			x.applyCrossing(seq, *h.At(seq).T, then.Version, c)
 			x.withdrawBroken(w, seq, m)
+		} else if x.Version.mayHaveMissedBeginning(in, m) {
+			x.withdrawStep(w, seq)
+			name := possible.FoundBy(possible.OfStep(*h.At(seq).T, seq), x.Version.Key.Version)
+			x.excuse(&typesv1.Finding{Seq: seq, Action: h.At(seq).T.Action}, name)
 		}
 		since = x.EarliestTimeAfter(seq)
 	}

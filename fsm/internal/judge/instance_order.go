@@ -112,7 +112,26 @@ func (in *Instance) StepsOvertakenBy(next *timeline.Step, req *StepRequest, tole
 		}
 		r.IsNewest = r.IsNewest && len(st.Extra.GetMissingCauses()) == 0
 	}
+	if level >= feature.RepeatedStates && req.HasFlag(FromSource) {
+		r.addRepeats(in, next.Time+tolerance)
+	}
 	return r
+}
+
+// addRepeats adds the records that stand just before the overtaken steps, or at the end of the history, and have only repeated a state
+// (StepSetAside), if they happened after a time. A new step from that time may make steps of them.
+func (r *OvertakenSteps) addRepeats(in *Instance, at int64) {
+	h := &in.History
+	for rank := cmp.Or(r.Rank, in.Seq+1) - 1; rank > 1; rank-- {
+		seq := h.seqAtRank(rank)
+		if seq == 0 || h.At(seq).Kind != StepSetAside {
+			return
+		}
+		if st := h.At(seq); st.Source == 0 && !st.isImplied() && st.Happened() > at {
+			r.LowestSeq, r.Rank = min(cmp.Or(r.LowestSeq, seq), seq), rank
+			r.NotAfter, r.IsNewest = max(r.NotAfter, st.TimelineStep(seq, 0).NotAfter), false
+		}
+	}
 }
 
 // scanLimit returns how many stored steps the backward scan for the rank of a new step may look at. The limit is higher once the step is

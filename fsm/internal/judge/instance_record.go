@@ -100,8 +100,11 @@ func (r *InstanceRecord) MissingSteps() *missingstep.Steps {
 }
 
 // MissingFor returns copies of the missing steps that were recorded before the identifier had an instance, for a new instance of the named
-// specification to take over. It leaves out those of other specifications, and a missing beginning.
+// specification to take over. It leaves out those of other specifications, and a missing beginning. r may be nil.
 func (r *InstanceRecord) MissingFor(name string) (missing missingstep.Steps) {
+	if r == nil {
+		return nil
+	}
 	for _, m := range r.MissingBeforeInit {
 		if machine.SpecScope(m.Specs).Has(name) && !slices.Contains(m.Actions, spec.Initialisation) {
 			m = proto.CloneOf(m)

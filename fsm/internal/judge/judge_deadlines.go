@@ -56,6 +56,13 @@ func (j *Judge) JudgeDeadlines(rec *InstanceRecord, until int64) (fired, changed
 	return fired, fired
 }
 
+// MayBeAtFault reports whether an instance has a finding, or would get one if its deadlines before the time until passed.
+func (j *Judge) MayBeAtFault(in *Instance, until int64) bool {
+	due, expects := rules.Next(in.Rules)
+	_, timesOut := j.PastDeadline(TimeoutDeadline, in, until)
+	return in.HasFindings() || in.Deviations != nil || expects && due < until || timesOut
+}
+
 // PastDeadline returns when an instance's deadline of the given kind falls due. The result over is set if that is before now, and such
 // deadlines are in force in the instance's state.
 func (j *Judge) PastDeadline(kind DeadlineKind, inst *Instance, now int64) (at int64, over bool) {

@@ -82,7 +82,8 @@ func (j *Judge) PlanSteps(
 func (j *Judge) requestedTransition(version *SpecVersionState, state string, c *statev1.Step) model.Transition {
 	o := c.GetObservation()
 	t := model.Transition{From: cmp.Or(o.GetFromState(), state), Action: c.GetAction(), To: c.GetToState()}
-	if o.GetMode() == statev1.Observation_MODE_BEGINS && !version.beginsBy(t.Action) &&
+	isOrdinary := hasWholeHistory(c) && j.LooksUp(version)
+	if o.GetMode() == statev1.Observation_MODE_BEGINS && !isOrdinary && !version.beginsBy(t.Action) &&
 		(j.Entry.Level < feature.Adoption || !version.isWrongFirstAction(t.Action, t.To)) {
 		t.Action, t.To = "", cmp.Or(t.To, version.Definition.GetInitialState(), state)
 	}

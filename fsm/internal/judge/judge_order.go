@@ -25,6 +25,14 @@ func (j *Judge) Revise(rec *InstanceRecord, version *SpecVersionState, draft *In
 	return j.runSearch(rec, version, draft, revisionTrigger{rank: rank, byEvidence: true}, rank)
 }
 
+// reviseFrom is Revise for a change that is given up if a step is refused: the result is nil then too.
+func (j *Judge) reviseFrom(rank uint64, rec *InstanceRecord, version *SpecVersionState, draft *Instance) *HistoryRevision {
+	if revision := j.Revise(rec, version, draft, rank); revision != nil && revision.Refused == nil {
+		return revision
+	}
+	return nil
+}
+
 // An OrderSearchTrigger says what has caused the shard to look for another order of an instance's steps, although no step has come late.
 // Unless ByTimer or ByPause is set, a step has just been added in order.
 type OrderSearchTrigger struct {
@@ -87,47 +95,6 @@ func (j *Judge) runSearch(rec *InstanceRecord, version *SpecVersionState, draft 
 	a = planner.attemptBeforeRaces(a)
 	a = planner.attemptFar(a)
 	return a.conclude(c, planner.paidWork)
-}
-
-// ReviseBeginning handles the true beginning of an instance that arrives after the instance has got a first step. begin is that step, and
-// meta its metadata. In the returned revision, begin replaces a first step that Spex had guessed from a source's record, or is merged with
-// a first step that tells of the same event. The result is nil if begin must belong to another incarnation, or the history cannot be judged
-// again.
-func (j *Judge) ReviseBeginning(rec *InstanceRecord, version *SpecVersionState, begin Step, meta rules.Data) *HistoryRevision {
-	in := rec.Live
-	if !in.History.Has(1) || begin.Happened() == 0 {
-		return nil
-	}
-	draft, first := *in, *in.History.At(1)
-	tolerance, apart := version.TimeSettings.Tolerance, begin.Happened()-cmp.Or(first.Happened(), first.Time)
-	switch {
-	case first.HasFlag(GuessedBeginning) && !first.HasFlag(ReplayBarrier) && apart <= tolerance:
-		begin.Time, begin.Flags = first.Time, begin.Flags&(FromSource|HasVersion|GuessedBeginning)|Movable|NewestSoFar|ArrivedLate
-		draft.History.Set(1, begin)
-		draft.Adopted, draft.Saved = false, nil
-		if first.Kind == StepAdopted && first.HasFlag(NamedState) { // the source's record that adopted the instance becomes a step
-			first.Kind, first.Flags = StepInferred, first.Flags&^(GuessedBeginning|NewestSoFar)|Movable
-			first.Findings, first.TimedOut = nil, false
-			if first.Extra.GetHeldNanos() != j.Entry.Now-first.arrived() {
-				first.EditExtra().HeldNanos = j.Entry.Now - first.arrived()
-			}
-			first.Time = j.Entry.Now
-			draft.AddUnjudged(first, draft.History.Len()+1)
-		}
-	case first.Replayable() && !first.HasFlag(ReportedTwice) && first.HasFlag(FromSource) != begin.HasFlag(FromSource) &&
-		first.T.To == begin.T.To && max(apart, -apart) <= tolerance:
-		first.Data = j.MergeData(first.Data, begin.Data)
-		first.Stamp = first.Stamp.Or(begin.Stamp)
-		first.Flags |= ReportedTwice | MixedReporters
-		draft.History.Set(1, first)
-	default:
-		return nil
-	}
-	draft.Meta = j.MergeData(meta, in.Meta)
-	if revision := j.Revise(rec, version, &draft, 1); revision != nil && revision.Refused == nil {
-		return revision
-	}
-	return nil
 }
 
 // UsesOrderEvidence reports whether the judge looks at when the steps of a version happened. Otherwise it takes them in the order of
@@ -348,4 +315,75 @@ func (j *Judge) timeWasSetBack(in *Instance, seq uint64) bool {
 		return false
 	}
 	return in.History.Has(seq) && in.History.At(seq).Time <= j.LastRestore.Ended
+}
+
+// A record that only repeats the state of its instance is no step, until a late record goes before it. If a job's records say running,
+// queued and running, and the second arrives last, then the third is its second start.
+
+// maxRepeats is how many records that have only repeated its state a step remembers. The oldest go first. A late record among
+// those then leads back to the state at the first record that is left, so two such late records may seem to follow each other directly.
+const maxRepeats = 8
+
+// NoteRepeat makes the step seq remember that the request req, which came after it, has only repeated its state. It reports whether it has
+// changed the instance. It does nothing unless the request is from a source that is ordered by its times alone.
+func (j *Judge) NoteRepeat(in *Instance, seq uint64, req *StepRequest) bool {
+	byTime := req.HasFlag(Movable) && req.HasFlag(FromSource) && req.Source == 0 && req.Database == 0
+	if !byTime || j.Entry.Level < feature.RepeatedStates || !in.History.Has(seq) {
+		return false
+	}
+	st := *in.History.At(seq)
+	times := st.Extra.GetRepeatedAt()
+	i, known := slices.BinarySearch(times, req.EventTime)
+	if known || req.EventTime <= st.Happened() || req.EventTime > req.Arrived {
+		return false
+	}
+	times = slices.Insert(slices.Clone(times), i, req.EventTime)
+	st.EditExtra().RepeatedAt = times[max(0, len(times)-maxRepeats):]
+	in.History.Set(seq, st)
+	return true
+}
+
+// ReviseRepeat returns a revision that adds a record to the history which had only repeated a state, and which the new step c precedes. The
+// result is nil if there is no such record, c cannot change that state, or the history cannot be judged again.
+func (j *Judge) ReviseRepeat(rec *InstanceRecord, version *SpecVersionState, c *statev1.Step) *HistoryRevision {
+	in := rec.Live
+	seq, i := in.firstRepeatAfter(c.GetEventTime(), version.TimeSettings.Tolerance)
+	if seq == 0 || c.GetToState() == in.History.At(seq).T.To || version.Table().OnlyStays(c.GetAction()) {
+		return nil
+	}
+	j.saveIfDue(version, in)
+	draft, before := *in, *in.History.At(seq)
+	times := before.Extra.GetRepeatedAt()
+	repeat := Step{T: &model.Transition{To: before.T.To}, Kind: StepInferred, Time: j.Entry.Now}
+	repeat.EventTime, repeat.Flags = times[i], Movable|FromSource|NamedState
+	if i+1 < len(times) {
+		repeat.EditExtra().RepeatedAt = times[i+1:]
+	}
+	before.EditExtra().RepeatedAt = times[:i]
+	draft.History.Set(seq, before)
+	draft.AddUnjudged(repeat, HistoryLimit(version.Definition))
+	return j.reviseFrom(in.History.Rank(seq)+1, rec, version, &draft)
+}
+
+// firstRepeatAfter looks for a record that has repeated the state in which the instance was at a time, and came later than the tolerance
+// explains. It returns the step that remembers the record, or 0, and the index of the record in the list of that step.
+func (in *Instance) firstRepeatAfter(at, tolerance int64) (seq uint64, index int) {
+	h := &in.History
+	for rank := in.Seq; rank > 0 && in.Seq-rank < MaxReplayed; rank-- {
+		if seq = h.seqAtRank(rank); seq == 0 {
+			break
+		}
+		st := h.At(seq)
+		if st.Happened() > at {
+			continue
+		}
+		times := st.Extra.GetRepeatedAt()
+		if index, _ = slices.BinarySearch(times, at+tolerance+1); index < len(times) {
+			return seq, index
+		}
+		if st.Kind != StepSetAside {
+			break
+		}
+	}
+	return 0, 0
 }

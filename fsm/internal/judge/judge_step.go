@@ -64,6 +64,7 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	if hasMissing {
 		FaultExcuser{j, version, rec.Key, in}.applyCrossing(seq, t, version, crossed)
 	}
+	FaultExcuser{j, version, rec.Key, in}.doubtGuessedBeginning(seq)
 	if req.StepKind == StepResynced && !check.omitsResync() {
 		in.EditPossible().Resynced = true
 	}

@@ -72,7 +72,7 @@ func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (
 	if diff.before.Adopted && !diff.after.Adopted {
 		j.withdrawAdoption(diff.before)
 	}
-	diff.after.setImpossibleTime(diff.before.Rules.GetImpossibleSeq())
+	diff.correctImpossibleTimes()
 
 	for _, d := range diff.after.Rules.GetDeadlines() {
 		if old := findOverdue(diff.before.Rules, d); old != nil && d.Overdue {
@@ -99,6 +99,28 @@ func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (
 	*rec.Live = *diff.after
 	slices.Sort(diff.withdrawn)
 	return slices.Compact(diff.withdrawn)
+}
+
+// correctImpossibleTimes keeps in the revised instance that a step has an impossible time, unless the step was only dated before the
+// beginning, and the revision has moved that back. Then it withdraws the count.
+func (rd *revisionDiff) correctImpossibleTimes() {
+	isMisdated := func(in *Instance, seq uint64) bool {
+		return in.History.Has(seq) && in.History.At(seq).Extra.GetMisdated()
+	}
+	last := rd.before.Rules.GetImpossibleSeq()
+	for _, seq := range rd.old.impossible {
+		isBelievedNow := isMisdated(rd.before, seq) && !isMisdated(rd.after, seq)
+		if !isBelievedNow || seq <= rd.before.Migrated || slices.Contains(rd.best.impossible, seq) {
+			continue
+		}
+		key := ledger.Key{Namespace: rd.key.Namespace, Spec: rd.after.Spec.Name, Version: rd.after.Spec.Version}
+		key.Kind, key.Reason = ledger.Unchecked, int32(rules.ImpossibleTime)
+		rd.judge.Ledger.Withdraw(key, 1)
+		if seq == last {
+			last = slices.Max(append(rd.best.impossible, 0))
+		}
+	}
+	rd.after.setImpossibleTime(last)
 }
 
 // hasSameVerdict reports whether the step seq was in the history before the revision, and still counts for the same transition or

@@ -52,6 +52,9 @@ func (v *HistoryRevision) AddsNothing(seq uint64) bool {
 	return h.At(seq).Kind == StepSetAside && v.best.requests[i].impliedSeq == 0
 }
 
+// StepBefore returns the sequence number of the step that precedes the step seq in the revised history.
+func (v *HistoryRevision) StepBefore(seq uint64) uint64 { return v.best.rec.Live.History.Before(seq) }
+
 // A revisionTrigger is the change to an instance that has led to a revision. It decides which faults are searched again, and with what
 // budget.
 type revisionTrigger struct {

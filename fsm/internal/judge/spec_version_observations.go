@@ -19,7 +19,8 @@ import (
 func (sv *SpecVersionState) FirstStepFor(c *statev1.Step, ended string) (first StepFromObservation, continues bool) {
 	o, initial := c.GetObservation(), sv.Definition.GetInitialState()
 	switch {
-	case o.GetMode() == statev1.Observation_MODE_BEGINS && sv.isWrongFirstAction(c.GetAction(), c.GetToState()):
+	case o.GetMode() == statev1.Observation_MODE_BEGINS && sv.isWrongFirstAction(c.GetAction(), c.GetToState()),
+		hasWholeHistory(c) && o.GetFromState() != "" && c.GetAction() == "" && initial != "":
 		return StepFromObservation{T: model.Init(initial)}, true
 	case o.GetMode() != statev1.Observation_MODE_ADOPT || initial == "":
 		first, continues = sv.FirstStepAsObserved(c)

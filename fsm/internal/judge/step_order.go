@@ -56,7 +56,7 @@ const (
 	// HasVersion is set if the step has a number that orders it among the steps of its instance: the version of its database row, or a
 	// position in its source that counts for this instance alone. The number is in Extra.Major and Extra.Minor.
 	HasVersion
-	// GuessedBeginning is set on a first step that Spex derived from a source's record which did not say that it begins the instance.
+	// GuessedBeginning is set on a first step that Spex derived from a source's record which did not say that it creates the instance.
 	GuessedBeginning
 	// ReportedTwice is set if both a program and a source have reported this step.
 	ReportedTwice
@@ -67,6 +67,10 @@ const (
 	// gives it (a timeline.Choice). choiceMask has all of these bits.
 	choiceBit
 	choiceMask = choiceBit * OrderEvidenceFlags(timeline.AgainstTimes|timeline.First|timeline.Last)
+	// standsForRecord is set on a beginning whose record has made no other step, as one that names only a state. If an earlier record
+	// takes the beginning, that record becomes a step. All bits are in use, so this is the bit of the choice timeline.First, which means
+	// nothing for a beginning: no search moves that step.
+	standsForRecord = choiceBit * OrderEvidenceFlags(timeline.First)
 )
 
 // EvidenceOf gathers the order evidence of the command c, whose request req is applied at the time now. The evidence is empty if the

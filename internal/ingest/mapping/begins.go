@@ -13,6 +13,18 @@ import (
 
 const adviseBegins = "Give begins the condition that a record creates its instance, or write 'begins: true' if the source has each instance from its start"
 
+// beginsAlways reports whether the condition under begins reads nothing, as with "begins: true".
+func (s *Step) beginsAlways() bool {
+	return s.begins != nil && len(s.begins.Paths()) == 0 && !s.begins.ReadsItem()
+}
+
+// hasWholeHistory reports whether a step that begins its instance says only that the source has the whole history. If its when chooses
+// some records, and another step of its specification begins nothing, then the chosen records are those that create an instance.
+func (m *Mapping) hasWholeHistory(s *Step) bool {
+	isOrdinary := func(o *Step) bool { return o.Spec == s.Spec && !o.beginsAlways() }
+	return s.beginsAlways() && (s.tellsOfRows() || !slices.ContainsFunc(m.Steps, isOrdinary))
+}
+
 // WithoutBegins returns a warning for each specification whose new instances would be adopted for lack of begins, so that rules stay
 // unchecked. For a specification that is not declared, it can only tell that the mapping has data for rules.
 func (p *Mapper) WithoutBegins() (warnings []string) {

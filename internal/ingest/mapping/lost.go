@@ -126,7 +126,8 @@ func (p *Mapper) markOf(s *Step, r *source.Record, unknown *vocabulary) *spexv1.
 		mark.Data = p.readableData(s)
 		begins := s.begins != nil && meets(s.begins.Expr, p.record)
 		mark.Adopt, mark.SkipUnknown = begins || p.m.Unknown == Adopt, !begins && p.m.Unknown == Skip
-		isStep = !begins || s.action != nil || p.declared[s.Spec].leavesInitialState(mark.ToState)
+		mayBeLater := p.m.hasWholeHistory(s) || s.beginsAlways() && mark.ToState == ""
+		isStep = !begins || mayBeLater || s.action != nil || p.declared[s.Spec].leavesInitialState(mark.ToState)
 	case source.Delete:
 		d := p.m.onDeleteOf(s, r)
 		mark.Action, mark.ToState = d.Action, d.State

@@ -230,10 +230,11 @@ func (p *Mapper) change(step *spexv1.TransitionRequest, s *Step) {
 	var lacks error
 	step.Begins, lacks = p.holds(s.begins, false)
 	p.noteValue(s.begins, lacks == nil)
-	if step.Begins {
+	if step.Begins && !p.m.hasWholeHistory(s) {
 		return
 	}
-	if from, _ := p.optional(s.from); from != "" {
+	// The first record of a whole history may name an old state that stands for none.
+	if from, _ := p.optional(s.from); from != "" && (!step.Begins || p.declared[s.Spec].has("state", from)) {
 		step.FromState = from
 		p.check(s.from, spec.CheckState("the value", from))
 	}
@@ -247,12 +248,14 @@ func (p *Mapper) change(step *spexv1.TransitionRequest, s *Step) {
 			}
 		}
 	}
-	switch p.m.Unknown {
-	case Adopt:
+	switch {
+	case step.Begins:
+		step.Reading = &typesv1.Reading{WholeHistory: true}
+	case p.m.Unknown == Adopt:
 		step.Adopt = true
-	case Skip:
+	case p.m.Unknown == Skip:
 		step.SkipUnknown = true
-	case Hold:
+	case p.m.Unknown == Hold:
 		step.After = append(step.After, spec.Initialisation)
 	}
 }

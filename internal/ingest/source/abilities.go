@@ -6,6 +6,8 @@ type Abilities struct {
 	Ends bool
 	// OfRows is set if the records are changes of rows in the order of their commits, which counts whatever their times.
 	OfRows bool
+	// SeveralStreams is set if the records may lie in several topics, partitions or files, which have no order among each other.
+	SeveralStreams bool
 	// ReadsAllRows is set if the source begins with the existing rows, so that an update is never the first news of a row.
 	ReadsAllRows bool
 	// Joins is set if the source has transactions and snapshots, and serves a Joiner. Otherwise WhyNoJoins has its name, a colon and the reason.

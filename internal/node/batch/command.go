@@ -59,7 +59,7 @@ func observe(step *statev1.Step, o *statev1.Observation, r *spexv1.TransitionReq
 	case r.SkipUnknown:
 		o.Mode = statev1.Observation_MODE_SKIP_UNKNOWN
 	}
-	if protocol.Standalone(r) {
+	if protocol.Standalone(r) && !(r.Begins && r.Reading.GetWholeHistory()) {
 		o.FromState, step.After = "", nil
 	}
 	step.Observation = o

@@ -256,10 +256,11 @@ var guides = map[string]guide{
 		advice: "Send the steps that the histories lack, from your own records and with their original times.",
 		more:   thenMark + " The next loss is listed anew, whatever you mark now.",
 	},
-	missingstep.Skipped: {task: taskSend},
-	missingstep.Cause:   {task: taskSend},
-	missingstep.Lost:    {task: taskSend},
-	missingstep.Restore: {task: taskSend},
+	missingstep.Skipped:  {task: taskSend},
+	missingstep.TooEarly: {task: taskReport},
+	missingstep.Cause:    {task: taskSend},
+	missingstep.Lost:     {task: taskSend},
+	missingstep.Restore:  {task: taskSend},
 
 	OrderUnknown: {
 		task: taskReport, group: groupReporter, marks: eventMarks, unit: "instance",
@@ -277,6 +278,7 @@ var guides = map[string]guide{
 		task: taskReport, group: groupSource, marks: eventMarks, unit: "step",
 		title: "ingest dropped steps that were out of order", clause: "{amount} dropped as out of order",
 		advice: "Put the records in order, and run 'spex ingest --read-again'.",
+		more:   "A long-lived instance needs all its records in one topic, with its id as their key, or in one file.",
 	},
 	ImpossibleTime: {
 		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",

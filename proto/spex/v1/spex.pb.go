@@ -992,6 +992,7 @@ type TransitionRequest struct {
 	// is taken as the first step. From feature level 9, so is an action that the specification allows only in other states, and that step is
 	// forbidden, unless it leads to the initial state and to_state says so. Any other action is ignored, as is that one below level 9, or
 	// with to_state if the model is learned. For a known instance, the request is that step, or else a step to that state.
+	// From feature level 13, if several such requests have a position, the one that happened first begins the instance.
 	// At most one of begins, snapshot, resync and forget may be set. They ignore adopt, skip_unknown, from_state and after.
 	Begins bool `protobuf:"varint,605,opt,name=begins,proto3" json:"begins,omitempty"`
 	// The instance exists, in to_state: adopt it if it is unknown, and otherwise change nothing. action and data are ignored.
@@ -2011,7 +2012,7 @@ type MissingStep struct {
 	// Empty if it is unknown, and "__initialisation__" for a beginning.
 	Action    string                 `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
-	// Only in responses: "refused", "dropped", "too_late", "lost", "cause", or "restore" for all that happened after a backup.
+	// Only in responses: "refused", "dropped", "too_early", "too_late", "lost", "cause", or "restore" for all that happened after a backup.
 	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Only in responses, with "dropped": the step was in a record that ingest has skipped.
 	Skipped bool `protobuf:"varint,6,opt,name=skipped,proto3" json:"skipped,omitempty"`

@@ -3001,8 +3001,8 @@ type Observation struct {
 	Past     *PastPart   `protobuf:"bytes,12,opt,name=past,proto3" json:"past,omitempty"`
 	Once     *v1.Once    `protobuf:"bytes,13,opt,name=once,proto3" json:"once,omitempty"`
 	Links    []string    `protobuf:"bytes,14,rep,name=links,proto3" json:"links,omitempty"`
-	// Another source of the specification has not read as far as this record, and may still begin its instance. So the shard holds the
-	// record instead of skipping it. From feature level 10 on.
+	// Another source of the specification, or another stream of this one, has not been read as far as this record, and may still begin
+	// its instance. So the shard holds the record instead of skipping it. From feature level 10 on.
 	SourceBehind bool `protobuf:"varint,15,opt,name=source_behind,json=sourceBehind,proto3" json:"source_behind,omitempty"`
 	// Only in a held step: its commit was lost while it waited.
 	UndoneBy      *v1.CommitLoss `protobuf:"bytes,16,opt,name=undone_by,json=undoneBy,proto3" json:"undone_by,omitempty"`

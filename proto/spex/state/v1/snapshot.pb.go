@@ -4484,7 +4484,11 @@ type RareEvidence struct {
 	// spex.types.v1.Reading.outbox, for a row with a time or a version of its own. From feature level 12 on.
 	Outbox uint32 `protobuf:"fixed32,20,opt,name=outbox,proto3" json:"outbox,omitempty"`
 	// As in spex.types.v1.Reading. From feature level 12 on.
-	Deletion      bool `protobuf:"varint,21,opt,name=deletion,proto3" json:"deletion,omitempty"`
+	Deletion bool `protobuf:"varint,21,opt,name=deletion,proto3" json:"deletion,omitempty"`
+	// For a beginning: the action of its record, which counts only if an earlier record makes that one a step. From feature level 13 on.
+	RecordAction string `protobuf:"bytes,22,opt,name=record_action,json=recordAction,proto3" json:"record_action,omitempty"`
+	// The times of the last records after the step that only repeated its state, in ascending order. From feature level 13 on.
+	RepeatedAt    []int64 `protobuf:"varint,23,rep,packed,name=repeated_at,json=repeatedAt,proto3" json:"repeated_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4664,6 +4668,20 @@ func (x *RareEvidence) GetDeletion() bool {
 		return x.Deletion
 	}
 	return false
+}
+
+func (x *RareEvidence) GetRecordAction() string {
+	if x != nil {
+		return x.RecordAction
+	}
+	return ""
+}
+
+func (x *RareEvidence) GetRepeatedAt() []int64 {
+	if x != nil {
+		return x.RepeatedAt
+	}
+	return nil
 }
 
 // UndecidedFault is a forbidden transition, a broken or overdue rule, or a timeout.
@@ -7264,7 +7282,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bdatabase\x18\xbe\x05 \x01(\rR\bdatabase\x12\x15\n" +
 	"\x05shift\x18\xbf\x05 \x01(\x11R\x05shift\x120\n" +
 	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\x12\x15\n" +
-	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xf1\x05\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xb7\x06\n" +
 	"\fRareEvidence\x12\x1f\n" +
 	"\vcommit_time\x18\x01 \x01(\x03R\n" +
 	"commitTime\x12\x14\n" +
@@ -7291,7 +7309,10 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\tundecided\x18\x12 \x03(\v2\x1d.spex.state.v1.UndecidedFaultR\tundecided\x12!\n" +
 	"\fother_states\x18\x13 \x03(\tR\votherStates\x12\x16\n" +
 	"\x06outbox\x18\x14 \x01(\aR\x06outbox\x12\x1a\n" +
-	"\bdeletion\x18\x15 \x01(\bR\bdeletion\"e\n" +
+	"\bdeletion\x18\x15 \x01(\bR\bdeletion\x12#\n" +
+	"\rrecord_action\x18\x16 \x01(\tR\frecordAction\x12\x1f\n" +
+	"\vrepeated_at\x18\x17 \x03(\x03R\n" +
+	"repeatedAt\"e\n" +
 	"\x0eUndecidedFault\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +

@@ -3685,9 +3685,14 @@ type Reading struct {
 	// purge: Spex withdraws their findings of the last six hours. This field and the next need feature level 12.
 	Deletion bool `protobuf:"varint,22,opt,name=deletion,proto3" json:"deletion,omitempty"`
 	// With forget: up to 256 states in which the instance has finished. Without any, those are its terminal states.
-	FinishedIn    []string `protobuf:"bytes,23,rep,name=finished_in,json=finishedIn,proto3" json:"finished_in,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FinishedIn []string `protobuf:"bytes,23,rep,name=finished_in,json=finishedIn,proto3" json:"finished_in,omitempty"`
+	// With begins: the source has the whole history of the instance, and each of its records claims the beginning. The earliest has it.
+	// The others are ordinary steps, so from_state, after and any action count. This field and the next need feature level 13.
+	WholeHistory bool `protobuf:"varint,24,opt,name=whole_history,json=wholeHistory,proto3" json:"whole_history,omitempty"`
+	// The mapping reads several topics, partitions or files. So a step of an unknown instance also waits for its own mapping's watermark.
+	SeveralStreams bool `protobuf:"varint,25,opt,name=several_streams,json=severalStreams,proto3" json:"several_streams,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Reading) Reset() {
@@ -3879,6 +3884,20 @@ func (x *Reading) GetFinishedIn() []string {
 		return x.FinishedIn
 	}
 	return nil
+}
+
+func (x *Reading) GetWholeHistory() bool {
+	if x != nil {
+		return x.WholeHistory
+	}
+	return false
+}
+
+func (x *Reading) GetSeveralStreams() bool {
+	if x != nil {
+		return x.SeveralStreams
+	}
+	return false
 }
 
 // ReadingResult is what Spex has noticed about a step with a Reading.
@@ -5350,7 +5369,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
 	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
-	"\x06global\x18\x04 \x01(\bR\x06global\"\xe0\x05\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\xae\x06\n" +
 	"\aReading\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\bR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
@@ -5379,7 +5398,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\rothers_stored\x18\x15 \x01(\x03R\fothersStored\x12\x1a\n" +
 	"\bdeletion\x18\x16 \x01(\bR\bdeletion\x12\x1f\n" +
 	"\vfinished_in\x18\x17 \x03(\tR\n" +
-	"finishedIn\"\xa4\x01\n" +
+	"finishedIn\x12#\n" +
+	"\rwhole_history\x18\x18 \x01(\bR\fwholeHistory\x12'\n" +
+	"\x0fseveral_streams\x18\x19 \x01(\bR\x0eseveralStreams\"\xa4\x01\n" +
 	"\rReadingResult\x12#\n" +
 	"\rother_mapping\x18\x01 \x01(\bR\fotherMapping\x123\n" +
 	"\breplaced\x18\x02 \x03(\v2\x17.spex.types.v1.PositionR\breplaced\x12%\n" +
