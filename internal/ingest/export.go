@@ -69,6 +69,8 @@ type spooledStep struct {
 	// record counts the records of all inputs, and input is an index of Export.inputs.
 	record, input               int32
 	hasVersion, isMark, hasList bool
+	// begins is set if the step claims the beginning of its instance, and hasWholeHistory if all steps do.
+	begins, hasWholeHistory bool
 	// isTied is set if the step has the time of its neighbour, and nothing proves their order.
 	isTied bool
 	// isAdrift is set for a mark whose time is unreadable, and whose line tells nothing of its place.
@@ -185,6 +187,7 @@ func (e *Export) keep(steps []*spexv1.TransitionRequest, r *source.Record, hasLi
 		}
 		s := spooledStep{offset: e.size, size: uint32(len(data)), line: line, record: e.records, input: int32(input), hasList: hasList}
 		s.isMark, s.version, s.hasVersion = protocol.Skipped(step), step.Position.GetMajor(), step.Position != nil && !step.Position.Global
+		s.begins, s.hasWholeHistory = step.Begins, step.Reading.GetWholeHistory()
 		e.size += int64(len(data))
 		if step.EventTime != nil {
 			at := step.EventTime.AsTime()
@@ -278,7 +281,38 @@ func (e *Export) sort(steps []spooledStep, skew mapping.ClockSkew) []spooledStep
 			a.isTied, b.isTied = true, true
 		}
 	}
+	if !byVersion && time.Duration(back) < skew.Allowed {
+		e.leaveToClocks(steps)
+	}
 	return spreadMarks(steps)
+}
+
+// maxLeftToClocks is the most steps of an instance that the cluster can be trusted to sort, in whatever order they come.
+const maxLeftToClocks = 100
+
+// leaveToClocks takes the sorted steps of an instance whose times go back by no more than clocks may differ, and gives them the order of
+// their lines again, but with the creation first. The cluster then sorts them, and knows a fault that only wrong clocks may have caused. It
+// does nothing if the lines are no evidence: they are in several files, or the newest come first.
+func (e *Export) leaveToClocks(steps []spooledStep) {
+	input := steps[0].input
+	if slices.ContainsFunc(steps, func(s spooledStep) bool { return s.input != input || s.isAdrift }) {
+		return
+	}
+	order, creation := e.inputs[input].order(), slices.IndexFunc(steps, func(s spooledStep) bool { return s.begins })
+	if order < 0 || order == 0 && (creation < 0 || len(steps) > maxLeftToClocks) {
+		return
+	}
+	first := int32(0)
+	if creation >= 0 && !steps[creation].hasWholeHistory {
+		first = steps[creation].record
+	}
+	place := func(s spooledStep) int32 {
+		if s.record == first {
+			return 0
+		}
+		return s.record
+	}
+	slices.SortStableFunc(steps, func(a, b spooledStep) int { return cmp.Compare(place(a), place(b)) })
 }
 
 // maxSpread bounds the marks that spreadMarks makes for an instance.

@@ -39,6 +39,8 @@ file for each of its specifications. The options are --out, --until, --fail-on-u
   - Its keys decide how records are read, and which instances are adopted.
   - The steps of an instance are sorted by their position if each has one, else by time.
     They stay in the order of the lines if one has no time, or as far as clock_skew allows.
+    Without that key, a fault is only possible if the lines are right and the times go back
+    by less than 5 minutes.
   - Equal times keep the order of the lines. In two files, or in one that has no order, a
     fault that depends on their order is only a possible deviation, which is not_checked.
   - A bad record or a skipped step is not_checked, and the check goes on. That fails only
