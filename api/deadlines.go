@@ -25,7 +25,7 @@ func TookEffect(value any) bool {
 	case *fsm.PruneResult:
 		return v.Pruned
 	case *fsm.EndHoldResult:
-		return len(v.Took)+v.Lost > 0
+		return len(v.Took)+v.Lost+v.Stepless > 0
 	}
 	return false
 }

@@ -102,12 +102,14 @@ func (s *Shard) listDue(now time.Time, limit int, h Horizon, kindLimit judge.Dea
 		return nil, time.Time{}
 	}
 	at, soonest := now.UnixNano(), int64(machine.NoDeadline)
+	var nextLook int64
 	s.holdEnds.Scan(func(e heldStepDeadline) bool {
 		if len(due) == limit || e.at >= at {
-			soonest = e.at
+			soonest = max(e.at, nextLook)
 			return false
 		}
 		if s.sourceWaits().areBehind(e.key, h) {
+			nextLook = at + int64(minSourceHold) // a backlog has thousands of such steps, and each look passes over them all
 			return true
 		}
 		due = append(due, Due{Ref: StepRef{Key: e.key}, Held: true, At: time.Unix(0, e.at)})

@@ -531,6 +531,8 @@ type EndHoldResult struct {
 	Took []StepRef
 	// Lost counts the held steps that could not be applied, and were reported as lost.
 	Lost int
+	// Stepless counts the held observations that turned out to be no step, such as those that were skipped.
+	Stepless int
 }
 
 // applyEndHold handles the held steps of an identifier whose time to wait is up by the time of the log entry. Each gets a sequence number
@@ -557,6 +559,9 @@ func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 		if !ok {
 			res.Lost++
 			continue
+		}
+		if len(took) == 0 {
+			res.Stepless++
 		}
 		res.Took = slices.Concat(res.Took, took, s.releaseHeld(key, st.cmd.GetRequestId()))
 	}

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"crypto/rand"
 	"flag"
 	"fmt"
 	"os"
@@ -15,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/verdict/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 var (
@@ -91,6 +94,10 @@ func (l topicBacklog) measure(m *outboxMeasurement) {
 	}
 	m.ReportMetric(0, "ns/op")
 	m.ReportMetric(float64(records)/time.Since(began).Seconds(), "records/s")
+	for holdsSteps(m) {
+		wait(200 * time.Millisecond)
+	}
+	m.ReportMetric(time.Since(began).Seconds(), "settled-s")
 	m.reportCosts("ingest", ingest, records)
 	accused := 0
 	for _, err := range m.client.List(m.Context(), client.ListFilter{Where: `conformance == "forbidden"`}) {
@@ -104,6 +111,12 @@ func (l topicBacklog) measure(m *outboxMeasurement) {
 	m.reportCosts("node", node, records)
 }
 
+func holdsSteps(m *outboxMeasurement) bool {
+	list, err := m.client.FindDeviations(m.Context(), &spexv1.ListDeviationsRequest{OnlyList: true})
+	m.must(err)
+	return slices.ContainsFunc(list.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.Held })
+}
+
 func committedOffsets(broker *kfake.Cluster, group string) (sum int64) {
 	if info := broker.GroupInfo(group); info != nil {
 		for _, partitions := range info.Commits {
@@ -114,6 +127,9 @@ func committedOffsets(broker *kfake.Cluster, group string) (sum int64) {
 	}
 	return sum
 }
+
+// otherColumns stands for the rest of a sale's row. Rows that are wider than payments make a consumer read the payments far ahead.
+func otherColumns() string { return rand.Text() + rand.Text() + rand.Text() + rand.Text() }
 
 // produce writes the backlog, and returns the number of its records.
 func (l topicBacklog) produce(m *outboxMeasurement, broker string) (records int) {
@@ -130,7 +146,7 @@ func (l topicBacklog) produce(m *outboxMeasurement, broker string) (records int)
 					continue
 				}
 				r := &kgo.Record{Topic: "orders", Key: fmt.Append(nil, "sale-", sale)}
-				r.Value = fmt.Appendf(nil, `{"id":%q,"at":%q,"state":%q}`, r.Key, at.Format(time.RFC3339), state)
+				r.Value = fmt.Appendf(nil, `{"id":%q,"at":%q,"state":%q,"more":%q}`, r.Key, at.Format(time.RFC3339), state, otherColumns())
 				if state == "" {
 					r.Topic, r.Value = l.payments, fmt.Appendf(nil, `{"id":%q,"at":%q}`, r.Key, at.Format(time.RFC3339))
 				}
