@@ -19,6 +19,7 @@ const (
 	lastStep
 	inOrder
 	sourceTime
+	keyedByID
 	allReadings
 )
 
@@ -60,7 +61,7 @@ func (rs *readings) begin(recovered int64, level uint32) {
 	var all [allReadings]*typesv1.Reading
 	for i := range all {
 		all[i] = &typesv1.Reading{First: i&firstStep != 0, Last: i&lastStep != 0, Mapping: rs.mapping.Checksum, Again: rs.again, Recovered: recovered}
-		all[i].SourceTime, all[i].SeveralStreams = i&sourceTime != 0, severalStreams
+		all[i].SourceTime, all[i].SeveralStreams = i&sourceTime != 0, severalStreams && i&keyedByID == 0
 		if skew := rs.mapping.ClockSkew; i&inOrder == 0 {
 			all[i].SkewMillis, all[i].AllowedSkewMillis = uint64(skew.Any.Milliseconds()), uint64(skew.Allowed.Milliseconds())
 		}
@@ -120,6 +121,9 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, 
 		if !at.Global && step.EventTime != nil && step.EventTime.AsTime().Equal(r.Time) {
 			kind |= sourceTime
 		}
+		if isKeyedBy(r, step.Id) {
+			kind |= keyedByID
+		}
 		common := shared[kind]
 		if r.Database != 0 && rs.tellsCommits.Load() {
 			common = rs.commits.of(kind, common, r, step.EventTime)
@@ -139,6 +143,13 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, 
 			rs.latest = max(rs.latest, step.EventTime.AsTime().UnixNano())
 		}
 	}
+}
+
+// isKeyedBy reports whether the id of an instance, perhaps without a prefix, has chosen the stream of a record. No other stream then has
+// steps of that instance, so none need wait.
+func isKeyedBy(r *source.Record, id string) bool {
+	prefix := len(id) - len(r.StreamKey)
+	return len(r.StreamKey) > 0 && prefix >= 0 && id[prefix:] == string(r.StreamKey)
 }
 
 // pass notes that a position is read.

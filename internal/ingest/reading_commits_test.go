@@ -64,3 +64,29 @@ func TestCommitsCostNoAllocationForEachStep(t *testing.T) {
 		t.Errorf("%v allocations for %v", allocations, steps[0].Reading)
 	}
 }
+
+func TestWhichStepsWaitForOtherStreams(t *testing.T) {
+	const topic = `{kafka: {brokers: ["127.0.0.1:1"], topics: [jobs]}}`
+	for _, c := range []struct {
+		name, source, key string
+		level             uint32
+		want              bool
+	}{
+		{"one file", "{jsonl: {file: jobs.log}}", "", feature.SeveralStreams, false},
+		{"a pattern", "{jsonl: {file: jobs-*.log}}", "", feature.SeveralStreams, true},
+		{"an earlier cluster", "{jsonl: {file: jobs-*.log}}", "", feature.SeveralStreams - 1, false},
+		{"no key", topic, "", feature.SeveralStreams, true},
+		{"another key", topic, "payment-4", feature.SeveralStreams, true},
+		{"the id as the key", topic, "job-17", feature.SeveralStreams, false},
+		{"the id without its prefix", topic, "17", feature.SeveralStreams, false},
+	} {
+		p := rigOf(t, "name: m\nsource: "+c.source+"\nsteps: [{spec: job, id: e.id, state: e.s}]").Pipeline
+		p.follow(&spexv1.GetVersionResponse{ClusterFeatureLevel: c.level}, time.Time{})
+		steps := stepAt(time.Unix(1_700_000_000, 0))
+		steps[0].Id = "job-17"
+		p.readings.attach(steps, &source.Record{StreamKey: []byte(c.key)}, false)
+		if got := steps[0].Reading.GetSeveralStreams(); got != c.want {
+			t.Errorf("%s: several_streams is %t", c.name, got)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,7 +35,7 @@ rules: [{name: paid, action: ship, require: count.pay > 0}]
 
 const topicsMapping = `
 name: sales
-source: {kafka: {brokers: [%q], topics: [orders, payments]}}
+source: {kafka: {brokers: [%q], topics: [%s]}}
 unknown: %s
 steps:
   - {spec: sale, id: e.id, time: e.at, when: 'has(e.state)', state: e.state, begins: %s}
@@ -82,7 +83,8 @@ func (l topicBacklog) measure(m *outboxMeasurement) {
 	_, err = m.client.ApplyYAML(m.Context(), "sale.yaml", []byte(topicsSpec))
 	m.must(err)
 	mapping := filepath.Join(m.TempDir(), "sales.yaml")
-	m.must(os.WriteFile(mapping, fmt.Appendf(nil, topicsMapping, broker.ListenAddrs()[0], l.unknown, l.begins), 0o600))
+	topics := strings.Join(slices.Compact([]string{"orders", l.payments}), ", ")
+	m.must(os.WriteFile(mapping, fmt.Appendf(nil, topicsMapping, broker.ListenAddrs()[0], topics, l.unknown, l.begins), 0o600))
 
 	began := time.Now()
 	ingest := m.start("ingest", mapping)

@@ -136,6 +136,9 @@ type Record struct {
 	MayHaveCounted bool
 	// Position makes a record count once. With the instance, it also identifies the event.
 	Position Position
+	// StreamKey, if it is not empty, has chosen the stream of the record among all those of the source, as the key of a message does in the
+	// only topic of a mapping.
+	StreamKey []byte
 	// Inner is what the program wrote, if JSON also has the fields of a container runtime or a shipper.
 	Inner string
 	// EventID identifies an event that may recur at another position. It may be empty.
