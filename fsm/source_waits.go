@@ -123,7 +123,8 @@ func (w sourceWaitHandler) areBehind(key Key, h Horizon) bool {
 		return st.awaitsSource() && h.Of(SpecKey{Namespace: key.Namespace, Name: st.cmd.GetObservation().GetSpec()}) < st.happened()
 	}
 	steps := w.shard.heldStepsOf(key).all()
-	return slices.ContainsFunc(steps, waits) && !slices.ContainsFunc(steps, func(st heldStep) bool { return st.waitsToAdopt() && !waits(st) })
+	mayAdoptNow := func(st heldStep) bool { return st.waitsToAdopt() && !waits(st) }
+	return slices.ContainsFunc(steps, waits) && !slices.ContainsFunc(steps, mayAdoptNow)
 }
 
 // anyDue reports whether the holds of some identifier are about to end, since the watermarks in h have passed its steps.

@@ -57,17 +57,17 @@ type parcelEvent struct {
 // A deliveryMapping is one way to make steps of the events.
 type deliveryMapping struct {
 	keys string
-	// byAction and byState say what the mapping tells Spex of an event. whole is set for "begins: true".
-	byAction, byState, whole bool
+	// byAction is set unless the mapping tells Spex only the state of an event. whole is set for "begins: true".
+	byAction, whole bool
 }
 
 var deliveryMappings = map[string]deliveryMapping{
 	"whole-actions":    {keys: `begins: true, action: e.did, data: {n: e.n}`, byAction: true, whole: true},
-	"whole-states":     {keys: `begins: true, state: e.is`, byState: true, whole: true},
-	"whole-both":       {keys: `begins: true, action: e.did, from: e.was, state: e.is, data: {n: e.n}`, byAction: true, byState: true, whole: true},
+	"whole-states":     {keys: `begins: true, state: e.is`, whole: true},
+	"whole-both":       {keys: `begins: true, action: e.did, from: e.was, state: e.is, data: {n: e.n}`, byAction: true, whole: true},
 	"whole-versions":   {keys: `begins: true, action: e.did, position: e.version, data: {n: e.n}`, byAction: true, whole: true},
 	"creation-actions": {keys: `begins: e.did == "created", action: e.did, data: {n: e.n}`, byAction: true},
-	"creation-states":  {keys: `begins: e.did == "created", state: e.is`, byState: true},
+	"creation-states":  {keys: `begins: e.did == "created", state: e.is`},
 }
 
 // randomLife returns the events of a parcel, some minutes apart. A third of the lives get a change that may make them faulty.

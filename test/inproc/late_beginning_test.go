@@ -147,7 +147,8 @@ func testAStepWaitsForTheOtherStreamsOfItsMapping(t *testing.T) {
 	apply(t, cl, definition)
 	reach := func(at *timestamppb.Timestamp) {
 		t.Helper()
-		if _, err := cl.SetWatermark(testContext(t), &spexv1.SetWatermarkRequest{Source: "shop", Specs: []string{"sale"}, ReadUntil: at}); err != nil {
+		mark := &spexv1.SetWatermarkRequest{Source: "shop", Specs: []string{"sale"}, ReadUntil: at}
+		if _, err := cl.SetWatermark(testContext(t), mark); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Second)
@@ -184,7 +185,8 @@ func testAStepWaitsForTheOtherStreamsOfItsMapping(t *testing.T) {
 	for i := range fsm.MaxHeldOfOne / 2 {
 		read("notes", time.Duration(i+1)*time.Second, &spexv1.TransitionRequest{Id: "crowded", Action: "refund"})
 	}
-	if resp := read("notes", time.Minute, &spexv1.TransitionRequest{Id: "crowded", Action: "note"}); resp.GetEffect() != client.EffectSkipped {
+	resp := read("notes", time.Minute, &spexv1.TransitionRequest{Id: "crowded", Action: "note"})
+	if resp.GetEffect() != client.EffectSkipped {
 		t.Fatalf("a step for which there is no room is not skipped: %v", resp)
 	}
 	for _, id := range []string{"new", "crowded", "faulty"} {
@@ -193,7 +195,8 @@ func testAStepWaitsForTheOtherStreamsOfItsMapping(t *testing.T) {
 	}
 	reach(timestamppb.Now())
 
-	for id, want := range map[string]string{"new": client.ConformanceOK, "crowded": client.ConformanceOK, "faulty": client.ConformanceForbidden} {
+	verdicts := map[string]string{"new": client.ConformanceOK, "crowded": client.ConformanceOK, "faulty": client.ConformanceForbidden}
+	for id, want := range verdicts {
 		in := instance(id)
 		if in.GetConformance() != want || (len(in.GetNotChecked().GetReasons()) > 0) != (id == "crowded") {
 			t.Errorf("%s is %s, and not checked for %v", id, in.GetConformance(), in.GetNotChecked())

@@ -20,7 +20,7 @@ import (
 // history every record is a claim, and the beginning is only a guess (GuessedBeginning) that an earlier record may replace.
 //
 // Take queued --[start]-> running, and a source with the whole history whose records name only states. "running, at 10:04" arrives, and
-// begins the job in a forbidden state. Then "queued, at 10:00" arrives and takes the beginning, and the first record becomes the step start.
+// begins the job in a forbidden state. Then "queued, at 10:00" arrives and takes the beginning, and the other record becomes a step.
 
 // hasWholeHistory reports whether c is a claim from a source in which every record is one.
 func hasWholeHistory(c *statev1.Step) bool {
@@ -95,7 +95,9 @@ func (j *Judge) IsRivalClaim(in *Instance, c *statev1.Step) bool {
 // instance with the metadata of begin, and c the observation behind begin, or nil. In the returned revision, begin replaces a first step
 // that Spex had guessed or that happened later, or is merged with a first step that tells of the same event. The result is nil if begin is
 // not the beginning of this instance, or the history cannot be judged again.
-func (j *Judge) ReviseBeginning(rec *InstanceRecord, version *SpecVersionState, draft *Instance, begin Step, c *statev1.Step) *HistoryRevision {
+func (j *Judge) ReviseBeginning(
+	rec *InstanceRecord, version *SpecVersionState, draft *Instance, begin Step, c *statev1.Step,
+) *HistoryRevision {
 	if !draft.History.Has(1) || begin.Happened() == 0 {
 		return nil
 	}
@@ -190,6 +192,11 @@ func (sv *SpecVersionState) clearMisdated(draft *Instance) {
 	}
 }
 
+// isGuessedRecord reports whether a beginning stands for a record of a whole history that has made no other step.
+func (st *Step) isGuessedRecord() bool {
+	return st.HasFlag(GuessedBeginning) && st.HasFlag(standsForRecord)
+}
+
 // mayHaveMissedBeginning reports whether a record of a whole history has begun the instance in a forbidden state, and the missing step m
 // may have happened before it.
 func (sv *SpecVersionState) mayHaveMissedBeginning(in *Instance, m *statev1.MissingStep) bool {
@@ -197,7 +204,7 @@ func (sv *SpecVersionState) mayHaveMissedBeginning(in *Instance, m *statev1.Miss
 		return false
 	}
 	first := in.History.At(1)
-	return first.HasFlag(GuessedBeginning) && first.HasFlag(standsForRecord) && sv.forbids(first) && m.From < first.Happened()
+	return first.isGuessedRecord() && sv.forbids(first) && m.From < first.Happened()
 }
 
 // ReviseMissedBeginning does what FirstStepAfter does, if the news of the missing step comes after the record. draft is the instance with
@@ -207,7 +214,8 @@ func (j *Judge) ReviseMissedBeginning(rec *InstanceRecord, version *SpecVersionS
 		return nil
 	}
 	first := draft.History.At(1)
-	begin := Step{T: new(model.Init(version.Definition.GetInitialState())), StepPayload: first.WithoutData(), OrderEvidence: first.OrderEvidence}
+	initial := model.Init(version.Definition.GetInitialState())
+	begin := Step{T: &initial, StepPayload: first.WithoutData(), OrderEvidence: first.OrderEvidence}
 	begin.SetFlag(standsForRecord, false)
 	if begin.Extra != nil {
 		extra := begin.EditExtra()
@@ -221,10 +229,14 @@ func (j *Judge) ReviseMissedBeginning(rec *InstanceRecord, version *SpecVersionS
 // before it. That record has kept the beginning only because it looks like a creation, and a wrong clock could explain the times.
 func (x FaultExcuser) doubtGuessedBeginning(seq uint64) {
 	h := &x.In.History
-	if !h.Has(1) || seq == 1 || !h.At(1).HasFlag(GuessedBeginning) || !h.At(1).HasFlag(standsForRecord) || h.Before(seq) != 1 {
+	st := h.At(seq)
+	if seq == 1 || st.Happened() == 0 || !h.Has(1) {
 		return
 	}
-	first, st := h.At(1), h.At(seq)
+	first := h.At(1)
+	if !first.isGuessedRecord() || h.Before(seq) != 1 {
+		return
+	}
 	when, begun := st.TimelineStep(seq, x.Version.TimeSettings.Tolerance), first.TimelineStep(1, 0)
 	if when.Time+x.Version.TimeSettings.Tolerance >= begun.NotAfter || when.Follows(&begun, true) {
 		return
