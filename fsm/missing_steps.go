@@ -638,7 +638,7 @@ func completeSkippedEntry(r *judge.InstanceRecord, m *statev1.MissingStep, c *st
 	switch own, known := r.Positions.Find(m.Position.GetSource()); {
 	case c.GetEventTime() != 0:
 	case r.Live != nil && level >= feature.UnknownTimes:
-		placeAfterPreviousRecord(r, m)
+		placeAfterPreviousRecord(r, m, o.GetReading().GetSeveralStreams())
 	case known:
 		m.From = cmp.Or(own.EventTime, m.From)
 	case r.Live != nil:
@@ -650,14 +650,17 @@ func completeSkippedEntry(r *judge.InstanceRecord, m *statev1.MissingStep, c *st
 
 // placeAfterPreviousRecord sets from when on m, the missing step of a source record without a readable time, may have happened in the live
 // instance of r. Only the earlier records of its mapping bound that: the steps of other reporters may have overtaken it. If those records
-// and the latest step have no times, the arrival of the record dates it.
-func placeAfterPreviousRecord(r *judge.InstanceRecord, m *statev1.MissingStep) {
+// and the latest step have no times, the arrival of the record dates it. If the mapping has several streams, only the record's own counts.
+func placeAfterPreviousRecord(r *judge.InstanceRecord, m *statev1.MissingStep, severalStreams bool) {
 	source := m.Position.GetSource()
 	own, known := r.Positions.Find(source)
 	if known && latestEventTime(r, source) == 0 {
 		return
 	}
-	m.From = cmp.Or(own.EventTime, latestRecordTime(r, source))
+	m.From = own.EventTime
+	if m.From == 0 && !severalStreams {
+		m.From = latestRecordTime(r, source)
+	}
 	h := &r.Live.History
 	for seq := r.Live.Seq; seq > 1 && h.Has(seq); seq-- {
 		if h.At(seq).EventTime > m.From {

@@ -592,7 +592,8 @@ func timedLine(a args, m *Shard) *statev1.Command {
 	if o, log := cmd.GetStep().GetObservation(), a.Value("log"); log != "" { // a record that only its time orders
 		o.Reading = &typesv1.Reading{
 			First: true, Last: true, Mapping: 1, SkewMillis: 1000, AllowedSkewMillis: 300_000,
-			WholeHistory: log == "whole", Skipped: a.Value("record") == "bad", Database: o.Reading.GetDatabase(),
+			SeveralStreams: log == "ahead", WholeHistory: log == "whole",
+			Skipped: a.Value("record") == "bad", Database: o.Reading.GetDatabase(),
 		}
 		o.SourceBehind = log == "ahead"
 	}

@@ -248,6 +248,8 @@ func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req
 		return s.beginObserved(key, rec, c, req)
 	case in == nil:
 		return s.sourceWaits().skipOrHold(key, rec, c, req)
+	case contradictsGuess(in, c):
+		return s.dropObservation(key, rec, c, judge.EffectOutOfOrder)
 	case s.sourceWaits().waitedInVain(rec, c, req):
 		return s.sourceWaits().skip(key, c, req, in.Adopted)
 	case s.sourceWaits().holdDeletion(rec, c, &req):
@@ -259,8 +261,9 @@ func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req
 		s.judge.WithdrawPurge(rec, o.GetReading(), &req)
 		return s.storeNoStep(key, rec, c, req, judge.EffectForgotten)
 	}
-	c = in.WithoutRepeatedCreation(c)
-	p := s.pipelineFor(rec, s.judge.Spec(in.Spec), c)
+	version := s.judge.Spec(in.Spec)
+	c = version.AsCreation(in, c)
+	p := s.pipelineFor(rec, version, c)
 	if novelty := in.Novelty(c); novelty != rows.New {
 		return p.finish(p.judgeWithRows(nil, novelty, &req), &req)
 	}

@@ -20,8 +20,8 @@ import (
 const minSourceHold = time.Second
 
 // sourceWaitHandler holds the records that were read ahead of the other sources of their specification, or of the other topics, partitions
-// and files of their own mapping: a step that lacks its instance, and a deletion that would make a finding final. It has no state of its
-// own. Only the leader knows the watermarks: it sets source_behind in the command, and proposes the end of the hold.
+// and files of their own mapping: a step that lacks its instance, and a deletion. It has no state of its own.
+// Only the leader knows the watermarks: it sets source_behind in the command, and proposes the end of the hold.
 //
 // For example, "pay, at 10:01" is read from the topic payments before the topic orders has begun the order, and is held. It is judged when
 // the order begins. If both topics are read past 10:01 first, the order is older than they are, and the step is skipped.
@@ -91,16 +91,26 @@ func (w sourceWaitHandler) endsWithSources(c *statev1.Step) bool {
 	return st.awaitsSource() && !st.waitsToAdopt() && w.entry.Level >= feature.SeveralStreams
 }
 
-// holdDeletion holds the deletion c of a live instance while a source is behind, if the instance has a finding or a passed deadline. A step
-// that is still to be read may withdraw that, but not once the instance is gone. It reports whether it has held c.
+// holdDeletion holds the deletion c of a live instance while a source is behind, and reports whether it has. A step that is still to be
+// read would otherwise begin another instance, and could withdraw no finding. If there is one, c may use the room for steps with causes.
 func (w sourceWaitHandler) holdDeletion(rec *judge.InstanceRecord, c *statev1.Step, req *judge.StepRequest) bool {
 	if !mustAwaitSources(c) || !w.isDeletion(c) {
 		return false
 	}
-	if !w.shard.judge.MayBeAtFault(rec.Live, cmp.Or(req.EventTime, req.Arrived)) {
+	mayHold := w.shard.hasSpareHolds(rec.Key) || w.shard.judge.MayBeAtFault(rec.Live, cmp.Or(req.EventTime, req.Arrived))
+	return mayHold && w.hold(rec.Key, rec, c).Err == nil
+}
+
+// contradictsGuess reports whether c is an existing row from before a step of another stream, which has made Spex guess another first
+// state for the instance. That step was judged in the wrong state, so the row must not pass for old news.
+func contradictsGuess(in *judge.Instance, c *statev1.Step) bool {
+	o := c.GetObservation()
+	if o.GetMode() != statev1.Observation_MODE_SNAPSHOT || !o.GetReading().GetSeveralStreams() || !in.History.Has(1) {
 		return false
 	}
-	return w.shard.hasSpareHolds(rec.Key) && w.hold(rec.Key, rec, c).Err == nil
+	first := in.History.At(1)
+	isEarlier := c.GetEventTime() != 0 && c.GetEventTime() < first.Happened()
+	return isEarlier && first.HasFlag(judge.GuessedBeginning) && first.T.To != c.GetToState()
 }
 
 // takeDeletionBefore carries out a held deletion of an identifier, if the new observation c came after it, and so is of another instance.

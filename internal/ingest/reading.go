@@ -121,7 +121,7 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, 
 		if !at.Global && step.EventTime != nil && step.EventTime.AsTime().Equal(r.Time) {
 			kind |= sourceTime
 		}
-		if isKeyedBy(r, step.Id) {
+		if isKeyedBy(r, step) {
 			kind |= keyedByID
 		}
 		common := shared[kind]
@@ -146,10 +146,11 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, 
 }
 
 // isKeyedBy reports whether the id of an instance, perhaps without a prefix, has chosen the stream of a record. No other stream then has
-// steps of that instance, so none need wait.
-func isKeyedBy(r *source.Record, id string) bool {
-	prefix := len(id) - len(r.StreamKey)
-	return len(r.StreamKey) > 0 && prefix >= 0 && id[prefix:] == string(r.StreamKey)
+// steps of that instance, so none need wait. A row whose deletion deletes the instance has the instance's key.
+func isKeyedBy(r *source.Record, step *spexv1.TransitionRequest) bool {
+	prefix := len(step.Id) - len(r.StreamKey)
+	endsWithKey := prefix >= 0 && step.Id[prefix:] == string(r.StreamKey)
+	return len(r.StreamKey) > 0 && (endsWithKey || step.Forget)
 }
 
 // pass notes that a position is read.

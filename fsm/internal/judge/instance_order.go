@@ -113,7 +113,7 @@ func (in *Instance) StepsOvertakenBy(next *timeline.Step, req *StepRequest, tole
 		r.IsNewest = r.IsNewest && len(st.Extra.GetMissingCauses()) == 0
 	}
 	if level >= feature.RepeatedStates && req.HasFlag(FromSource) {
-		r.addRepeats(in, next.Time+tolerance)
+		r.addRepeats(in, next.Time)
 	}
 	return r
 }

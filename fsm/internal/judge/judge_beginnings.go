@@ -61,19 +61,28 @@ func (j *Judge) NoteClaim(e *OrderEvidence, version *SpecVersionState, c *statev
 	}
 }
 
-// WithoutRepeatedCreation returns c, or a copy that names only the first state of the instance, if c has the action of the record that
-// began it. A specification need not have that action, such as "created", so a second delivery of the record is no unknown action.
-func (in *Instance) WithoutRepeatedCreation(c *statev1.Step) *statev1.Step {
+// AsCreation returns the observation c for a live instance, or a copy if c is a record of a whole history that must not be an ordinary
+// step, since it tells of the creation. A specification need not have that record's action, such as "created". That is so for a second
+// delivery of the record that began the instance, and for one that is no later than a beginning which was not guessed.
+func (sv *SpecVersionState) AsCreation(in *Instance, c *statev1.Step) *statev1.Step {
 	if !hasWholeHistory(c) || c.GetAction() == "" || !in.History.Has(1) {
 		return c
 	}
 	first := in.History.At(1)
-	if c.GetAction() != first.Extra.GetRecordAction() || c.GetEventTime() < first.EventTime {
+	if c.GetAction() == first.Extra.GetRecordAction() && c.GetEventTime() >= first.EventTime {
+		repeated := proto.CloneOf(c)
+		repeated.Action, repeated.ToState = "", cmp.Or(c.GetToState(), first.T.To)
+		return repeated
+	}
+	if first.HasFlag(GuessedBeginning) || c.GetEventTime() == 0 || c.GetEventTime() > first.EventTime {
 		return c
 	}
-	repeated := proto.CloneOf(c)
-	repeated.Action, repeated.ToState = "", cmp.Or(c.GetToState(), first.T.To)
-	return repeated
+	if _, isStep := sv.FirstStepFor(c, ""); isStep {
+		return c
+	}
+	creation := proto.CloneOf(c)
+	creation.Observation.Reading.WholeHistory, creation.Observation.FromState = false, ""
+	return creation
 }
 
 // IsRivalClaim reports whether the observation c and the record that has begun the instance are both creation records of a source, or both

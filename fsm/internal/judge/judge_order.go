@@ -121,6 +121,7 @@ func (j *Judge) CloseStepCriteria(version *SpecVersionState, in *Instance) close
 	level := j.Entry.Level
 	exact := level >= feature.ExactTimes && version.Definition.GetExactTimes()
 	c := closeStepCriteria{exact: exact, exactSince: in.ExactSince, sourcesApart: level >= feature.SourcesApart}
+	c.streamsApart = level >= feature.SeveralStreams
 	if level >= feature.OutboxesWait {
 		c.skew = version.TimeSettings.Tolerance
 	}
@@ -347,7 +348,7 @@ func (j *Judge) NoteRepeat(in *Instance, seq uint64, req *StepRequest) bool {
 // result is nil if there is no such record, c cannot change that state, or the history cannot be judged again.
 func (j *Judge) ReviseRepeat(rec *InstanceRecord, version *SpecVersionState, c *statev1.Step) *HistoryRevision {
 	in := rec.Live
-	seq, i := in.firstRepeatAfter(c.GetEventTime(), version.TimeSettings.Tolerance)
+	seq, i := in.firstRepeatAfter(c.GetEventTime())
 	if seq == 0 || c.GetToState() == in.History.At(seq).T.To || version.Table().OnlyStays(c.GetAction()) {
 		return nil
 	}
@@ -365,9 +366,9 @@ func (j *Judge) ReviseRepeat(rec *InstanceRecord, version *SpecVersionState, c *
 	return j.reviseFrom(in.History.Rank(seq)+1, rec, version, &draft)
 }
 
-// firstRepeatAfter looks for a record that has repeated the state in which the instance was at a time, and came later than the tolerance
-// explains. It returns the step that remembers the record, or 0, and the index of the record in the list of that step.
-func (in *Instance) firstRepeatAfter(at, tolerance int64) (seq uint64, index int) {
+// firstRepeatAfter looks for a later record that has repeated the state in which the instance was at a time. It returns the step that
+// remembers the record, or 0, and the index of the record in the list of that step.
+func (in *Instance) firstRepeatAfter(at int64) (seq uint64, index int) {
 	h := &in.History
 	for rank := in.Seq; rank > 0 && in.Seq-rank < MaxReplayed; rank-- {
 		if seq = h.seqAtRank(rank); seq == 0 {
@@ -378,7 +379,7 @@ func (in *Instance) firstRepeatAfter(at, tolerance int64) (seq uint64, index int
 			continue
 		}
 		times := st.Extra.GetRepeatedAt()
-		if index, _ = slices.BinarySearch(times, at+tolerance+1); index < len(times) {
+		if index, _ = slices.BinarySearch(times, at+1); index < len(times) {
 			return seq, index
 		}
 		if st.Kind != StepSetAside {

@@ -310,16 +310,20 @@ func (o *orderSearch) overrulesEarlierVersion() bool {
 // tryTransactionOrders tries to avoid faults by reordering the steps within each database transaction that has one, the newest transaction
 // first. These steps happened at once, so the result still counts as the order by version and time, and leaves no possible deviation.
 //
-// It moves only the steps that keep the instance's state, to the beginning of their transaction or to its end. They go to the end only if
-// one of them is at fault itself: otherwise the move would hide from a rule what the transaction has written.
+// It moves only the steps that keep the instance's state, or were read from another stream than the first, to the beginning of their
+// transaction or to its end. They go to the end only if one of them is at fault itself: otherwise the move would hide from a rule what the
+// transaction has written.
 func (o *orderSearch) tryTransactionOrders() {
 	if len(o.faults) == 0 {
 		return
 	}
 	for _, transaction := range slices.Backward(timeline.Transactions(o.steps, timeline.Arrange(o.steps))) {
 		var keepers []int
+		first := o.draft.History.At(o.steps[slices.Min(transaction)].Seq)
 		for _, i := range transaction {
-			if o.version.keepsState(o.draft.History.At(o.steps[i].Seq).requestedTransition()) {
+			st := o.draft.History.At(o.steps[i].Seq)
+			readApart := o.judge.Entry.Level >= feature.SeveralStreams && st.inOtherStream(&first.OrderEvidence)
+			if readApart || o.version.keepsState(st.requestedTransition()) {
 				keepers = append(keepers, i)
 			}
 		}

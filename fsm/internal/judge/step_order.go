@@ -93,7 +93,7 @@ func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) 
 	e.SetFlag(HasVersion, hasLocalPosition)
 	overtakable := commit != 0 && req.Arrived != now // the step was held, so later changes of its source may have passed it
 	if position != nil && (hasLocalPosition || !overtakable && (commit != 0 || sourceInfo.GetSkewMillis() == 0)) {
-		e.Source = max(uint32(xxhash.Sum64String(position.GetSource())), 1)
+		e.Source = hashOfSource(position.GetSource())
 	}
 	if commit != 0 {
 		e.Database = shortChecksum(sourceInfo.GetDatabase())
@@ -101,12 +101,16 @@ func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) 
 	ownCommit := commit != 0 && commit != req.EventTime
 	usual := !ownCommit && !hasLocalPosition && len(req.Causes)+len(req.MissingCauses) == 0 && req.Arrived == now
 	ownTime := commit == 0 && sourceInfo.GetOutbox() != 0
-	tellsMore := ownTime || c.GetDoubtMillis() != 0 || c.Version != nil || sourceInfo.GetDeletion()
+	namesStream := sourceInfo.GetSeveralStreams() && position != nil && e.Source == 0
+	tellsMore := ownTime || namesStream || c.GetDoubtMillis() != 0 || c.Version != nil || sourceInfo.GetDeletion()
 	if usual && !tellsMore {
 		return e
 	}
 	e.Extra = &statev1.RareEvidence{Causes: req.Causes, MissingCauses: req.MissingCauses, HeldNanos: now - req.Arrived, DoubtMillis: c.GetDoubtMillis()}
 	e.Extra.Deletion = sourceInfo.GetDeletion()
+	if namesStream {
+		e.Extra.Stream = hashOfSource(position.GetSource())
+	}
 	if ownTime {
 		e.Extra.Outbox = sourceInfo.GetOutbox()
 	}
@@ -120,6 +124,16 @@ func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) 
 		e.Source, e.Extra.Major = ProgramVersionSource, c.GetVersion()
 	}
 	return e
+}
+
+// hashOfSource returns the number by which order evidence names the source of a position. It is never 0, which stands for none.
+func hashOfSource(source string) uint32 { return max(uint32(xxhash.Sum64String(source)), 1) }
+
+// inOtherStream reports whether two steps are known to come from different topics, partitions or files.
+func (e *OrderEvidence) inOtherStream(o *OrderEvidence) bool {
+	own, other := cmp.Or(e.Extra.GetStream(), e.Source), cmp.Or(o.Extra.GetStream(), o.Source)
+	bothKnown := e.HasFlag(FromSource) && o.HasFlag(FromSource) && own != 0 && other != 0
+	return bothKnown && own != other
 }
 
 // MayMove reports whether a command is of a kind whose step may get another rank than that of its arrival. Snapshots, resyncs, backfills
@@ -326,6 +340,9 @@ type closeStepCriteria struct {
 	// sourcesApart says that a source counts as a process with a clock of its own, apart from all programs and other sources. Nearly equal
 	// times from the source and from elsewhere then prove no order. It is set from feature.SourcesApart on.
 	sourcesApart bool
+	// streamsApart says that the changes of one transaction have no order if they come from different streams. It is set from
+	// feature.SeveralStreams on.
+	streamsApart bool
 	// skew is how far the clock of an outbox's database may differ from other clocks, in nanoseconds. Within that time, a step from the
 	// outbox and one from elsewhere have no proved order. It is 0 below feature.OutboxesWait.
 	skew int64
@@ -338,7 +355,7 @@ func (st *Step) IsCloseTo(o *Step, c closeStepCriteria) bool {
 }
 
 // timesProveNoOrder reports whether the times of two steps are too near to prove an order, assuming that different processes have dated
-// them. Two commits of one database always have a proved order. If the specification declares event times exact, near times prove an order
+// them. Two commits of one database have a proved order. If the specification declares event times exact, near times prove an order
 // too, unless they are equal within their precision, or the later one is a commit whose transaction may include the other step.
 func (st *Step) timesProveNoOrder(o *Step, c closeStepCriteria) bool {
 	if st.Happened() == 0 || o.Happened() == 0 || !st.hasNearTime(o, c) {
@@ -346,7 +363,7 @@ func (st *Step) timesProveNoOrder(o *Step, c closeStepCriteria) bool {
 	}
 	oneClock := st.Database != 0 && st.Database == o.Database
 	if oneClock {
-		return false
+		return c.streamsApart && st.sameTransaction(o) && st.inOtherStream(&o.OrderEvidence)
 	}
 	later := st
 	if o.Happened() > st.Happened() {
@@ -394,7 +411,7 @@ func (st *Step) sameReporter(o *Step) bool {
 	if !st.HasFlag(FromSource) || !o.HasFlag(FromSource) {
 		return st.HasFlag(FromSource) == o.HasFlag(FromSource)
 	}
-	return st.Source == o.Source && st.Database == o.Database
+	return st.Source == o.Source && st.Database == o.Database && !st.inOtherStream(&o.OrderEvidence)
 }
 
 // whyUnordered returns why the order of two steps is not proved, as one of the reasons of package possible. It becomes the reason of a

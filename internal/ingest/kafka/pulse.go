@@ -40,10 +40,24 @@ func isHeartbeat(value gjson.Result) (is bool) {
 	return is
 }
 
+// heartbeatPrefix is in the name of a topic with heartbeats, unless the connector has another prefix.
+const heartbeatPrefix = "__debezium-heartbeat."
+
+// hasOneTopic reports whether the records of the source, other than heartbeats, are in a single topic.
+func (c Config) hasOneTopic() bool {
+	topics := 0
+	for _, topic := range c.Topics {
+		if !strings.Contains(topic, heartbeatPrefix) {
+			topics++
+		}
+	}
+	return topics == 1
+}
+
 // connectorOf returns the name in the key of a heartbeat, or else in its topic, or "".
 func connectorOf(r *kgo.Record) string {
 	key, _ := unwrap(string(r.Key))
-	_, inTopic, _ := strings.Cut(r.Topic, "__debezium-heartbeat.")
+	_, inTopic, _ := strings.Cut(r.Topic, heartbeatPrefix)
 	return cmp.Or(key.Get("serverName").Str, inTopic)
 }
 

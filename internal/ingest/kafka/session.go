@@ -227,7 +227,7 @@ func (s *session) takeRecord(ctx context.Context, p *partition, r *kgo.Record, f
 		if record.Err != nil {
 			record.Unreadable = xxhash.Sum64(fmt.Appendln(nil, p.stream, r.Offset, r.Timestamp.UnixMilli(), xxhash.Sum64(r.Value)))
 		}
-		if len(s.config.Topics) == 1 {
+		if s.config.hasOneTopic() {
 			record.StreamKey = r.Key
 		}
 		return s.put(ctx, p, r.Offset, record)

@@ -4488,7 +4488,9 @@ type RareEvidence struct {
 	// For a beginning: the action of its record, which counts only if an earlier record makes that one a step. From feature level 13 on.
 	RecordAction string `protobuf:"bytes,22,opt,name=record_action,json=recordAction,proto3" json:"record_action,omitempty"`
 	// The times of the last records after the step that only repeated its state, in ascending order. From feature level 13 on.
-	RepeatedAt    []int64 `protobuf:"varint,23,rep,packed,name=repeated_at,json=repeatedAt,proto3" json:"repeated_at,omitempty"`
+	RepeatedAt []int64 `protobuf:"varint,23,rep,packed,name=repeated_at,json=repeatedAt,proto3" json:"repeated_at,omitempty"`
+	// A hash of the step's topic, partition or file, if its mapping has several, and nothing else tells. From feature level 13 on.
+	Stream        uint32 `protobuf:"fixed32,24,opt,name=stream,proto3" json:"stream,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4682,6 +4684,13 @@ func (x *RareEvidence) GetRepeatedAt() []int64 {
 		return x.RepeatedAt
 	}
 	return nil
+}
+
+func (x *RareEvidence) GetStream() uint32 {
+	if x != nil {
+		return x.Stream
+	}
+	return 0
 }
 
 // UndecidedFault is a forbidden transition, a broken or overdue rule, or a timeout.
@@ -7282,7 +7291,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bdatabase\x18\xbe\x05 \x01(\rR\bdatabase\x12\x15\n" +
 	"\x05shift\x18\xbf\x05 \x01(\x11R\x05shift\x120\n" +
 	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\x12\x15\n" +
-	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xb7\x06\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xcf\x06\n" +
 	"\fRareEvidence\x12\x1f\n" +
 	"\vcommit_time\x18\x01 \x01(\x03R\n" +
 	"commitTime\x12\x14\n" +
@@ -7312,7 +7321,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bdeletion\x18\x15 \x01(\bR\bdeletion\x12#\n" +
 	"\rrecord_action\x18\x16 \x01(\tR\frecordAction\x12\x1f\n" +
 	"\vrepeated_at\x18\x17 \x03(\x03R\n" +
-	"repeatedAt\"e\n" +
+	"repeatedAt\x12\x16\n" +
+	"\x06stream\x18\x18 \x01(\aR\x06stream\"e\n" +
 	"\x0eUndecidedFault\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +

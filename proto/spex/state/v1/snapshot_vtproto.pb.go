@@ -2065,6 +2065,14 @@ func (m *RareEvidence) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Stream != 0 {
+		i -= 4
+		binary.LittleEndian.PutUint32(dAtA[i:], uint32(m.Stream))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xc5
+	}
 	if len(m.RepeatedAt) > 0 {
 		var pksize2 int
 		for _, num := range m.RepeatedAt {
@@ -4328,6 +4336,9 @@ func (m *RareEvidence) SizeVT() (n int) {
 			l += protohelpers.SizeOfVarint(uint64(e))
 		}
 		n += 2 + protohelpers.SizeOfVarint(uint64(l)) + l
+	}
+	if m.Stream != 0 {
+		n += 6
 	}
 	n += len(m.unknownFields)
 	return n
@@ -10640,6 +10651,16 @@ func (m *RareEvidence) UnmarshalVT(dAtA []byte) error {
 			} else {
 				return fmt.Errorf("proto: wrong wireType = %d for field RepeatedAt", wireType)
 			}
+		case 24:
+			if wireType != 5 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Stream", wireType)
+			}
+			m.Stream = 0
+			if (iNdEx + 4) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Stream = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+			iNdEx += 4
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
