@@ -98,6 +98,8 @@ func TestLogCheckSortsTheRecordsOfAMapping(t *testing.T) {
 		{name: "clocks that differ", logs: []string{"a book 00, a weigh 11, a send 10"}, says: []string{"possible", "!DEVIATION"}},
 		{name: "clocks cannot differ so much", logs: []string{"a book 00, a weigh 16, a send 10"}, status: 1, says: []string{"a, 1.log:3"}},
 		{name: "a creation that was retried", logs: []string{"a weigh 01, a send 02, a book 00, b book 03, b weigh 04"}, flags: strict},
+		{name: "clocks in two lines", logs: []string{"a book 01, a weigh 00"}, says: []string{"!DEVIATION"}},
+		{name: "a step before the creation", logs: []string{"a weigh 00, a book 01"}, status: 1, says: []string{"a, 1.log:"}},
 		{name: "any skew", keys: "clock_skew: any", logs: []string{"a book 00, a weigh 30, a send 10"}, says: []string{"in 4 steps"}},
 		{name: "more than the skew", keys: "clock_skew: 1m", logs: []string{"a send 30, a weigh 10, a book 00"}, flags: strict},
 		{name: "adopted", logs: []string{"a send 10"}, says: []string{"adopted 1 instance", clean}},

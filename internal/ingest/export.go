@@ -291,28 +291,34 @@ func (e *Export) sort(steps []spooledStep, skew mapping.ClockSkew) []spooledStep
 const maxLeftToClocks = 100
 
 // leaveToClocks takes the sorted steps of an instance whose times go back by no more than clocks may differ, and gives them the order of
-// their lines again, but with the creation first. The cluster then sorts them, and knows a fault that only wrong clocks may have caused. It
-// does nothing if the lines are no evidence: they are in several files, or the newest come first.
+// their lines again. The cluster then sorts them, and knows a fault that only wrong clocks may have caused. A creation record that is the
+// earliest stays first. It does nothing if the lines are no evidence: they are in several files, or the newest come first.
 func (e *Export) leaveToClocks(steps []spooledStep) {
 	input := steps[0].input
 	if slices.ContainsFunc(steps, func(s spooledStep) bool { return s.input != input || s.isAdrift }) {
 		return
 	}
-	order, creation := e.inputs[input].order(), slices.IndexFunc(steps, func(s spooledStep) bool { return s.begins })
-	if order < 0 || order == 0 && (creation < 0 || len(steps) > maxLeftToClocks) {
+	in := &e.inputs[input]
+	// A step or two back prove no order of a short file.
+	newestFirst := in.order() < 0 && (in.ofAll.earlier > 2 || hasEqualTimes(steps))
+	canBeSorted := len(steps) <= maxLeftToClocks && slices.ContainsFunc(steps, func(s spooledStep) bool { return s.begins })
+	if newestFirst || in.order() <= 0 && !canBeSorted {
 		return
 	}
-	first := int32(0)
-	if creation >= 0 && !steps[creation].hasWholeHistory {
-		first = steps[creation].record
+	rest := steps
+	for len(rest) > 0 && rest[0].record == steps[0].record && steps[0].begins && !steps[0].hasWholeHistory {
+		rest = rest[1:]
 	}
-	place := func(s spooledStep) int32 {
-		if s.record == first {
-			return 0
+	slices.SortStableFunc(rest, func(a, b spooledStep) int { return cmp.Compare(a.record, b.record) })
+}
+
+func hasEqualTimes(sorted []spooledStep) bool {
+	for i := 1; i < len(sorted); i++ {
+		if sorted[i].time == sorted[i-1].time && sorted[i].record != sorted[i-1].record {
+			return true
 		}
-		return s.record
 	}
-	slices.SortStableFunc(steps, func(a, b spooledStep) int { return cmp.Compare(place(a), place(b)) })
+	return false
 }
 
 // maxSpread bounds the marks that spreadMarks makes for an instance.
