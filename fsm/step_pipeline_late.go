@@ -221,7 +221,7 @@ func (p *stepPipeline) dropOrExcuse(req *judge.StepRequest, withinTolerance bool
 
 // misleadsAtEnd reports whether a late step that seems to fit at the end of the history could make a correct instance deviate if it were
 // put there. It could by opening a deadline for a step that has come already, or by changing the state of an instance whose true state is
-// uncertain, after missing steps or a violation.
+// uncertain, after missing steps or a violation. It also could if it may have led up to the adoption.
 func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *judge.StepRequest) bool {
 	in, version := p.in, p.version
 	table := p.judge.VersionForRequest(version, in, req).Table()
@@ -242,6 +242,11 @@ func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *judge.StepRequest)
 	}
 	if stays {
 		return false
+	}
+	if p.entry.Level >= feature.EarliestBegins && req.Sourced && in.Adopted && in.History.Has(1) {
+		if adoption := in.History.At(1); req.Precedes(adoption) && version.ActionsInGap(t.To, adoption.T.To).Known {
+			return true
+		}
 	}
 	violates := in.Run != nil && len(in.Run.Violations) > 0
 	violatedEarlier := slices.ContainsFunc(p.rec.EarlierVersions, func(e *statev1.EarlierVersion) bool { return len(e.RunViolations) > 0 })

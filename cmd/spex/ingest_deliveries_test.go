@@ -263,17 +263,26 @@ func (r deliveryRun) asTopics() {
 	r.says("ingest release m", 0)
 }
 
-// parcelsWhere returns the parcels for which a condition holds.
-func (r deliveryRun) parcelsWhere(condition string) map[string]bool {
+// listedParcel is an element of spex instance list.
+type listedParcel struct {
+	ID      string
+	Adopted bool
+}
+
+func (r deliveryRun) list(condition string) (parcels []listedParcel) {
 	if status := r.sh.run(r.T, "instance", "list", "-o", "json", "--limit", "0", "--where", condition); status != 0 {
 		r.Fatal(r.sh.stderr.String())
 	}
-	var list []struct{ ID string }
-	if err := json.Unmarshal(r.sh.stdout.Bytes(), &list); err != nil {
+	if err := json.Unmarshal(r.sh.stdout.Bytes(), &parcels); err != nil {
 		r.Fatal(err)
 	}
+	return parcels
+}
+
+// parcelsWhere returns the parcels for which a condition holds.
+func (r deliveryRun) parcelsWhere(condition string) map[string]bool {
 	found := map[string]bool{}
-	for _, parcel := range list {
+	for _, parcel := range r.list(condition) {
 		found[parcel.ID] = true
 	}
 	return found
@@ -314,14 +323,22 @@ func TestDeliveryAccusesNobody(t *testing.T) {
 func (r deliveryRun) judge(lives map[string][]parcelEvent, delivery string) {
 	// Steps that are less than clock_skew apart may have happened in the order of their arrival.
 	limits := `size(possible_deviations) > 0 && !lacks_step`
+	// In one file, no step waits for a creation record that is retried.
+	mayMissCreation := delivery == "webhooks" && !r.mapping.whole
 	switch {
 	case delivery == "sorted":
 		limits = `false`
-	case delivery == "webhooks" && !r.mapping.whole: // in one file, nothing waits for a creation record that is retried
+	case mayMissCreation:
 		limits += ` || lacks_step`
 	}
 	accused, inDoubt := r.parcelsWhere(`conformance == "forbidden"`), r.parcelsWhere(limits)
 	unchecked := r.parcelsWhere(`size(possible_deviations) + size(unchecked_rules) + held > 0 || lacks_step || impossible_time`)
+	for _, parcel := range r.list(`true`) {
+		if parcel.Adopted { // its creation record was dropped, which the list must say
+			unchecked[parcel.ID], inDoubt[parcel.ID] = true, mayMissCreation
+			r.says("deviations", 0, "dropped steps that were out of order")
+		}
+	}
 	faulty, found := 0, 0
 	for id, life := range lives {
 		isWrong := isFaulty(life, r.mapping)

@@ -382,7 +382,7 @@ func (in *Instance) firstRepeatAfter(at int64) (seq uint64, index int) {
 		if index, _ = slices.BinarySearch(times, at+1); index < len(times) {
 			return seq, index
 		}
-		if st.Kind != StepSetAside {
+		if st.Kind != StepSetAside && !in.OrderUnknown { // the steps before this one had ended by its time
 			break
 		}
 	}
