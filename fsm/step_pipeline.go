@@ -70,7 +70,9 @@ func (p *stepPipeline) take(req *judge.StepRequest) Result {
 
 	// 3. Find where in the history the step belongs (step_pipeline_insertion.go). A later record that has only repeated a state may be a
 	// step after this one, so it is added first (step_pipeline_late.go).
-	p.restoreRepeats(req)
+	if req.HasFlag(judge.Movable) && req.HasFlag(judge.FromSource) {
+		p.restoreRepeats(req.EventTime, p.cmd)
+	}
 	at := p.findInsertionPoint(req)
 
 	// 4. Judge the step there: at the end of the history (this file), or at an earlier rank, by a replay (step_pipeline_late.go).
@@ -228,8 +230,8 @@ func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) stepInsertionR
 	} else if len(steps) == 0 && p.judge.ApplySteplessData(version, rec, o, req) {
 		p.shard.storeRecord(rec)
 	}
-	if len(steps) == 0 && p.judge.NoteRepeat(p.in, p.in.Latest(), req) {
-		p.shard.storeRecord(rec)
+	if len(steps) == 0 {
+		p.noteRepeat(p.in.Latest(), req)
 	}
 	switch {
 	case judge.HasRowFields(o):

@@ -30,23 +30,33 @@ func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) st
 	case revision.Refused != nil:
 		return refusedStep(revision.Refused)
 	case revision.AddsNothing(seq):
-		if p.judge.NoteRepeat(p.in, revision.StepBefore(seq), req) {
-			p.shard.storeRecord(p.rec)
-		}
+		p.noteRepeat(revision.StepBefore(seq), req)
 		p.shard.applyLateSteplessData(p.version, p.rec, p.cmd, req)
 		return noStep(judge.EffectUnchanged)
 	}
 	return stepInRevision(revision, seq)
 }
 
-// restoreRepeats adds the records to the history that have only repeated a state, if the new step precedes them and may change that state.
-func (p *stepPipeline) restoreRepeats(req *judge.StepRequest) {
-	ofSource := req.HasFlag(judge.Movable) && req.HasFlag(judge.FromSource)
-	if !ofSource || p.entry.Level < feature.RepeatedStates || !p.judge.ReordersSteps(p.version, p.in) {
+// noteRepeat remembers that a request has only repeated the state after the step seq. If steps are ranked against their times, that state
+// may be the wrong one to compare with, so the request joins the history at once.
+func (p *stepPipeline) noteRepeat(seq uint64, req *judge.StepRequest) {
+	if !p.judge.NoteRepeat(p.in, seq, req) {
+		return
+	}
+	p.shard.storeRecord(p.rec)
+	if p.in.OrderUnknown {
+		p.restoreRepeats(req.EventTime-1, nil)
+	}
+}
+
+// restoreRepeats adds the records after the time at to the history that have only repeated a state, if the step c may change that state. c
+// may be nil.
+func (p *stepPipeline) restoreRepeats(at int64, c *statev1.Step) {
+	if p.entry.Level < feature.RepeatedStates || !p.judge.ReordersSteps(p.version, p.in) {
 		return
 	}
 	for {
-		revision := p.judge.ReviseRepeat(p.rec, p.version, p.cmd)
+		revision := p.judge.ReviseRepeat(p.rec, p.version, at, c)
 		if revision == nil {
 			return
 		}

@@ -344,11 +344,12 @@ func (j *Judge) NoteRepeat(in *Instance, seq uint64, req *StepRequest) bool {
 	return true
 }
 
-// ReviseRepeat returns a revision that adds a record to the history which had only repeated a state, and which the new step c precedes. The
-// result is nil if there is no such record, c cannot change that state, or the history cannot be judged again.
-func (j *Judge) ReviseRepeat(rec *InstanceRecord, version *SpecVersionState, c *statev1.Step) *HistoryRevision {
+// ReviseRepeat returns a revision that adds a record to the history which had only repeated a state, and happened after the time at. c is
+// the new step of that time, or nil. The result is nil if there is no such record, c cannot change that state, or the history cannot be
+// judged again.
+func (j *Judge) ReviseRepeat(rec *InstanceRecord, version *SpecVersionState, at int64, c *statev1.Step) *HistoryRevision {
 	in := rec.Live
-	seq, i := in.firstRepeatAfter(c.GetEventTime())
+	seq, i := in.firstRepeatAfter(at)
 	if seq == 0 || c.GetToState() == in.History.At(seq).T.To || version.Table().OnlyStays(c.GetAction()) {
 		return nil
 	}
