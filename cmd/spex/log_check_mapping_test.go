@@ -50,7 +50,7 @@ func TestLogCheckTakesAMapping(t *testing.T) {
 
 const bookingSpec = `name: parcel
 model: specification
-transitions: [[new, book, booked], [booked, weigh, weighed], [weighed, send, sent]]
+transitions: [[new, book, booked], [booked, weigh, weighed], [weighed, send, sent], [booked, note, booked]]
 `
 
 // parcels writes a mapping with further keys for itself and for its step, and a file for each log. A log is a list of "ID ACTION MINUTE".
@@ -100,6 +100,8 @@ func TestLogCheckSortsTheRecordsOfAMapping(t *testing.T) {
 		{name: "a creation that was retried", logs: []string{"a weigh 01, a send 02, a book 00, b book 03, b weigh 04"}, flags: strict},
 		{name: "clocks in two lines", logs: []string{"a book 01, a weigh 00"}, says: []string{"!DEVIATION"}},
 		{name: "a step before the creation", logs: []string{"a weigh 00, a book 01"}, status: 1, says: []string{"a, 1.log:"}},
+		{name: "four equal times in two files", spec: "rules: [{name: noted, action: send, require: count.note > 0}]",
+			logs: []string{"a weigh 10, a send 10", "a book 10, a note 10"}, says: []string{"!DEVIATION"}},
 		{name: "any skew", keys: "clock_skew: any", logs: []string{"a book 00, a weigh 30, a send 10"}, says: []string{"in 4 steps"}},
 		{name: "more than the skew", keys: "clock_skew: 1m", logs: []string{"a send 30, a weigh 10, a book 00"}, flags: strict},
 		{name: "adopted", logs: []string{"a send 10"}, says: []string{"adopted 1 instance", clean}},

@@ -275,16 +275,27 @@ func (e *Export) sort(steps []spooledStep, skew mapping.ClockSkew) []spooledStep
 		}
 		return cmp.Compare(a.time, b.time)
 	})
-	for i := 1; i < len(steps) && !byVersion; i++ {
-		a, b := &steps[i-1], &steps[i]
-		if a.time == b.time && e.writerOf(*a) != e.writerOf(*b) {
-			a.isTied, b.isTied = true, true
-		}
+	if !byVersion {
+		e.markTies(steps)
 	}
 	if !byVersion && time.Duration(back) < skew.Allowed {
 		e.leaveToClocks(steps)
 	}
 	return spreadMarks(steps)
+}
+
+// markTies marks each run of sorted steps with one time, unless their lines prove their order.
+func (e *Export) markTies(steps []spooledStep) {
+	for len(steps) > 0 {
+		n, isTied := 1, false
+		for ; n < len(steps) && steps[n].time == steps[0].time; n++ {
+			isTied = isTied || e.writerOf(steps[n]) != e.writerOf(steps[0])
+		}
+		for i := range n {
+			steps[i].isTied = isTied
+		}
+		steps = steps[n:]
+	}
 }
 
 // maxLeftToClocks is the most steps of an instance that the cluster can be trusted to sort, in whatever order they come.
