@@ -115,13 +115,14 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, 
 		if !slices.ContainsFunc(steps[i+1:], sibling) {
 			kind |= lastStep
 		}
-		if !at.Global || r.Kind != source.Change || rs.mapping.Source.Abilities().OfRows {
+		ofRows := rs.mapping.Source.Abilities().OfRows
+		if !at.Global || r.Kind != source.Change || ofRows {
 			kind |= inOrder
 		}
 		if !at.Global && step.EventTime != nil && step.EventTime.AsTime().Equal(r.Time) {
 			kind |= sourceTime
 		}
-		if isKeyedBy(r, step) {
+		if isKeyedBy(r, step, ofRows) {
 			kind |= keyedByID
 		}
 		common := shared[kind]
@@ -146,11 +147,12 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, 
 }
 
 // isKeyedBy reports whether the id of an instance, perhaps without a prefix, has chosen the stream of a record. No other stream then has
-// steps of that instance, so none need wait. A row whose deletion deletes the instance has the instance's key.
-func isKeyedBy(r *source.Record, step *spexv1.TransitionRequest) bool {
+// steps of that instance, so none need wait. A row that has the instance's state, or deletes it, has the instance's key.
+func isKeyedBy(r *source.Record, step *spexv1.TransitionRequest, ofRows bool) bool {
 	prefix := len(step.Id) - len(r.StreamKey)
 	endsWithKey := prefix >= 0 && step.Id[prefix:] == string(r.StreamKey)
-	return len(r.StreamKey) > 0 && (endsWithKey || step.Forget)
+	isOwnRow := ofRows && (step.Forget || step.ToState != "")
+	return len(r.StreamKey) > 0 && (endsWithKey || isOwnRow)
 }
 
 // pass notes that a position is read.

@@ -322,8 +322,7 @@ func (o *orderSearch) tryTransactionOrders() {
 		first := o.draft.History.At(o.steps[slices.Min(transaction)].Seq)
 		for _, i := range transaction {
 			st := o.draft.History.At(o.steps[i].Seq)
-			readApart := o.judge.Entry.Level >= feature.SeveralStreams && st.inOtherStream(&first.OrderEvidence)
-			if readApart || o.version.keepsState(st.requestedTransition()) {
+			if st.inOtherStream(&first.OrderEvidence) || o.version.keepsState(st.requestedTransition()) {
 				keepers = append(keepers, i)
 			}
 		}

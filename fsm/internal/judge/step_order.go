@@ -101,7 +101,7 @@ func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) 
 	ownCommit := commit != 0 && commit != req.EventTime
 	usual := !ownCommit && !hasLocalPosition && len(req.Causes)+len(req.MissingCauses) == 0 && req.Arrived == now
 	ownTime := commit == 0 && sourceInfo.GetOutbox() != 0
-	namesStream := sourceInfo.GetSeveralStreams() && position != nil && e.Source == 0
+	namesStream := sourceInfo.GetSeveralStreams() && position.GetGlobal()
 	tellsMore := ownTime || namesStream || c.GetDoubtMillis() != 0 || c.Version != nil || sourceInfo.GetDeletion()
 	if usual && !tellsMore {
 		return e
@@ -131,9 +131,8 @@ func hashOfSource(source string) uint32 { return max(uint32(xxhash.Sum64String(s
 
 // inOtherStream reports whether two steps are known to come from different topics, partitions or files.
 func (e *OrderEvidence) inOtherStream(o *OrderEvidence) bool {
-	own, other := cmp.Or(e.Extra.GetStream(), e.Source), cmp.Or(o.Extra.GetStream(), o.Source)
-	bothKnown := e.HasFlag(FromSource) && o.HasFlag(FromSource) && own != 0 && other != 0
-	return bothKnown && own != other
+	own, other := e.Extra.GetStream(), o.Extra.GetStream()
+	return own != 0 && other != 0 && own != other
 }
 
 // MayMove reports whether a command is of a kind whose step may get another rank than that of its arrival. Snapshots, resyncs, backfills
@@ -340,9 +339,6 @@ type closeStepCriteria struct {
 	// sourcesApart says that a source counts as a process with a clock of its own, apart from all programs and other sources. Nearly equal
 	// times from the source and from elsewhere then prove no order. It is set from feature.SourcesApart on.
 	sourcesApart bool
-	// streamsApart says that the changes of one transaction have no order if they come from different streams. It is set from
-	// feature.SeveralStreams on.
-	streamsApart bool
 	// skew is how far the clock of an outbox's database may differ from other clocks, in nanoseconds. Within that time, a step from the
 	// outbox and one from elsewhere have no proved order. It is 0 below feature.OutboxesWait.
 	skew int64
@@ -363,7 +359,7 @@ func (st *Step) timesProveNoOrder(o *Step, c closeStepCriteria) bool {
 	}
 	oneClock := st.Database != 0 && st.Database == o.Database
 	if oneClock {
-		return c.streamsApart && st.sameTransaction(o) && st.inOtherStream(&o.OrderEvidence)
+		return st.sameTransaction(o) && st.inOtherStream(&o.OrderEvidence)
 	}
 	later := st
 	if o.Happened() > st.Happened() {

@@ -4489,7 +4489,7 @@ type RareEvidence struct {
 	RecordAction string `protobuf:"bytes,22,opt,name=record_action,json=recordAction,proto3" json:"record_action,omitempty"`
 	// The times of the last records after the step that only repeated its state, in ascending order. From feature level 13 on.
 	RepeatedAt []int64 `protobuf:"varint,23,rep,packed,name=repeated_at,json=repeatedAt,proto3" json:"repeated_at,omitempty"`
-	// A hash of the step's topic, partition or file, if its mapping has several, and nothing else tells. From feature level 13 on.
+	// A hash of the step's topic, partition or file, if its mapping has several. From feature level 13 on.
 	Stream        uint32 `protobuf:"fixed32,24,opt,name=stream,proto3" json:"stream,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
