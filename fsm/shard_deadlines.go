@@ -103,12 +103,13 @@ func (s *Shard) listDue(now time.Time, limit int, h Horizon, kindLimit judge.Dea
 	}
 	at, soonest := now.UnixNano(), int64(machine.NoDeadline)
 	var nextLook int64
+	isBehind := s.sourceWaits().behindTest(h)
 	s.holdEnds.Scan(func(e heldStepDeadline) bool {
 		if len(due) == limit || e.at >= at {
 			soonest = max(e.at, nextLook)
 			return false
 		}
-		if s.sourceWaits().areBehind(e.key, h) {
+		if isBehind(e) {
 			nextLook = at + int64(minSourceHold) // a backlog has thousands of such steps, and each look passes over them all
 			return true
 		}

@@ -144,6 +144,7 @@ func (h *heldSteps) firstEnd() heldStepDeadline {
 	for _, st := range h.steps {
 		e.at = min(e.at, st.until)
 	}
+	e.wait = earliestSourceWait(h.steps)
 	return e
 }
 
@@ -159,8 +160,9 @@ func (h *heldSteps) snapshotRecord() *statev1.Record {
 // heldStepDeadline is the earliest time at which a held step of an identifier stops waiting. The shard keeps these sorted by time, for the
 // leader's timers.
 type heldStepDeadline struct {
-	at  int64
-	key Key
+	at   int64
+	key  Key
+	wait sourceWait
 }
 
 func (e heldStepDeadline) less(o heldStepDeadline) bool {

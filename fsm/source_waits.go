@@ -137,6 +137,41 @@ func (w sourceWaitHandler) areBehind(key Key, h Horizon) bool {
 	return slices.ContainsFunc(steps, waits) && !slices.ContainsFunc(steps, mayAdoptNow)
 }
 
+// sourceWait says that the held steps of an identifier all go on waiting while the watermark of a specification is before a time. It lets
+// the timers pass over the thousands of holds of a backlog without looking them up. The zero value says nothing.
+type sourceWait struct {
+	spec  string
+	until int64
+}
+
+// earliestSourceWait returns the wait of the held steps of one identifier.
+func earliestSourceWait(steps []heldStep) (wait sourceWait) {
+	for _, st := range steps {
+		switch name := st.cmd.GetObservation().GetSpec(); {
+		case !st.awaitsSource():
+		case wait.spec == "":
+			wait = sourceWait{name, st.happened()}
+		case wait.spec != name:
+			return sourceWait{}
+		default:
+			wait.until = min(wait.until, st.happened())
+		}
+	}
+	return wait
+}
+
+// behindTest returns a function that does what areBehind does for the identifier of e, and is quick if it is called for many in a row.
+func (w sourceWaitHandler) behindTest(h Horizon) func(e heldStepDeadline) bool {
+	var last SpecKey
+	var watermark int64
+	return func(e heldStepDeadline) bool {
+		if key := (SpecKey{Namespace: e.key.Namespace, Name: e.wait.spec}); key != last {
+			last, watermark = key, h.Of(key)
+		}
+		return e.wait.spec != "" && watermark < e.wait.until || w.areBehind(e.key, h)
+	}
+}
+
 // anyDue reports whether the holds of some identifier are about to end, since the watermarks in h have passed its steps.
 func (w sourceWaitHandler) anyDue(h Horizon) (due bool) {
 	w.shard.held.Scan(func(held *heldSteps) bool {
