@@ -150,7 +150,8 @@ func (m missingStepRecorder) excuseBy(rec *judge.InstanceRecord, version *judge.
 	revision := m.judge.ReviseMissedBeginning(rec, version, draft)
 	// A replay cannot reach the steps from before a migration, nor those that have left the history.
 	inReach := in.Migrated < first && !x.AnyForgotten(x.EarliestRecentMissing(missing))
-	if revision == nil && inReach && first <= in.Seq && m.judge.ReordersSteps(version, in) {
+	mayReplay := inReach && first <= in.Seq && m.judge.ReordersSteps(version, in)
+	if revision == nil && mayReplay {
 		revision = m.judge.Revise(rec, version, &draft, in.FirstRankFrom(first))
 	}
 	in.Missing = draft.Missing

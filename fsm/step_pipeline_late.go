@@ -253,7 +253,8 @@ func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *judge.StepRequest)
 	if stays {
 		return false
 	}
-	if p.entry.Level >= feature.EarliestBegins && req.Sourced && in.Adopted && in.History.Has(1) {
+	hasAdoption := in.Adopted && in.History.Has(1)
+	if hasAdoption && req.Sourced && p.entry.Level >= feature.EarliestBegins {
 		if adoption := in.History.At(1); req.Precedes(adoption) && version.ActionsInGap(t.To, adoption.T.To).Known {
 			return true
 		}

@@ -151,7 +151,7 @@ func testAStepWaitsForTheOtherStreamsOfItsMapping(t *testing.T) {
 		if _, err := cl.SetWatermark(testContext(t), mark); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * time.Second)
+		time.Sleep(2 * time.Second) // on the fake clock of the bubble: the timers look at the watermarks once a second
 	}
 	var offset uint64
 	start := time.Now().Add(-time.Hour)

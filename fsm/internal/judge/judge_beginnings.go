@@ -93,7 +93,8 @@ func (j *Judge) IsRivalClaim(in *Instance, c *statev1.Step) bool {
 	if !isClaim || j.Entry.Level < feature.EarliestBegins {
 		return false
 	}
-	if in.Adopted || !in.History.Has(1) || !MayMove(c) || !j.ReordersSteps(j.Spec(in.Spec), in) {
+	hasBeginning := !in.Adopted && in.History.Has(1)
+	if !hasBeginning || !MayMove(c) || !j.ReordersSteps(j.Spec(in.Spec), in) {
 		return false
 	}
 	first := in.History.At(1)

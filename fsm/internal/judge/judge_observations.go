@@ -83,8 +83,8 @@ func (j *Judge) requestedTransition(version *SpecVersionState, state string, c *
 	o := c.GetObservation()
 	t := model.Transition{From: cmp.Or(o.GetFromState(), state), Action: c.GetAction(), To: c.GetToState()}
 	isOrdinary := hasWholeHistory(c) && j.LooksUp(version)
-	if o.GetMode() == statev1.Observation_MODE_BEGINS && !isOrdinary && !version.beginsBy(t.Action) &&
-		(j.Entry.Level < feature.Adoption || !version.isWrongFirstAction(t.Action, t.To)) {
+	mayOnlyCreate := o.GetMode() == statev1.Observation_MODE_BEGINS && !isOrdinary && !version.beginsBy(t.Action)
+	if mayOnlyCreate && (j.Entry.Level < feature.Adoption || !version.isWrongFirstAction(t.Action, t.To)) {
 		t.Action, t.To = "", cmp.Or(t.To, version.Definition.GetInitialState(), state)
 	}
 	return t

@@ -371,7 +371,8 @@ func (j *Judge) ReviseRepeat(rec *InstanceRecord, version *SpecVersionState, at 
 func (in *Instance) firstRepeatAfter(at int64) (seq uint64, index int) {
 	h := &in.History
 	for rank := in.Seq; rank > 0 && in.Seq-rank < MaxReplayed; rank-- {
-		if seq = h.seqAtRank(rank); seq == 0 {
+		seq = h.seqAtRank(rank)
+		if seq == 0 {
 			break
 		}
 		st := h.At(seq)

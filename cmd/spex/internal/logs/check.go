@@ -214,7 +214,8 @@ func (c *logCheck) writeOut(ofMapping bool, find func(each func(*logcheck.Result
 	var findErr error
 	err := atomicfile.Write(c.out, 0o644, func(w io.Writer) error {
 		rows := logcheck.NewCSV(w, ofMapping)
-		if findErr = find(rows.Add); findErr != nil {
+		findErr = find(rows.Add)
+		if findErr != nil {
 			return findErr
 		}
 		return rows.Flush()

@@ -43,7 +43,8 @@ type LogCheckJSON struct {
 
 	*MappingCheckJSON
 
-	// headline is that of the summary for people, and facts has the further lines about the input.
+	// headline sums up the result in one line, such as "2 deviations in 4 steps of 1 instance". facts has a label and a text for each
+	// further line about the input.
 	headline string
 	facts    [][2]string
 	// spots has a title and a note for each thing that was not checked, and that no single case shows.
