@@ -142,7 +142,7 @@ func TestAPossibleDeviationShowsItsValues(t *testing.T) {
 	holds(t, ctx, "the step has one box", `document.querySelectorAll('ol.run .why').length === 1`)
 	do("its instance", chromedp.Click(".newest a.main"), saying("h2", "Its path"), saying("ol", values))
 	do("the adoption", press("u"), lines(2), chromedp.Click(`//a[@class="main"][contains(., "adopted")]`),
-		saying("h1", "adopted"), saying("td", "w-3"))
+		saying("h1", "without their earlier steps"), saying(`section[@class="newest"]`, "w-3"))
 	saysOnce(t, ctx, "was not checked")
 	complaints.check(t)
 }
