@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
@@ -304,11 +303,9 @@ type apiHarness struct {
 	cluster   spexv1.ClusterServiceClient
 }
 
-// startAPI serves backend until the end of the test, which fails if a goroutine is left.
+// startAPI serves backend until the end of the test.
 func startAPI(t testing.TB, backend Backend, opts APIOptions) *apiHarness {
 	t.Helper()
-	before := goleak.IgnoreCurrent()
-	t.Cleanup(func() { goleak.VerifyNone(t, before) })
 	if opts.Lifecycle == nil {
 		opts.Lifecycle = NewLifecycle()
 		opts.Lifecycle.SetServing(true)

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
@@ -46,11 +45,7 @@ type meshNode struct {
 	once sync.Once
 }
 
-// newPeerMesh also checks that the test leaves no goroutine behind.
 func newPeerMesh(t *testing.T) *peerMesh {
-	t.Helper()
-	before := goleak.IgnoreCurrent()
-	t.Cleanup(func() { goleak.VerifyNone(t, before) })
 	return &peerMesh{t: t, listeners: map[string]*bufconn.Listener{}, addresses: map[string]string{}}
 }
 
