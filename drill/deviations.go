@@ -2,7 +2,6 @@ package drill
 
 import (
 	"slices"
-	"sync"
 	"time"
 )
 
@@ -25,6 +24,30 @@ type Deviation struct {
 	Title string
 	// Possible is set for a possible deviation: a missing step or another order of the steps could explain it.
 	Possible bool
+	// Wait is the time that the instance had, if it has missed a deadline or timed out. Otherwise it is zero.
+	Wait Wait
+}
+
+// Wait is the time from the step that opens a deadline or a timeout until that falls due. Both times count from the beginning of the
+// workload, and may be negative.
+type Wait struct{ Begin, Due time.Duration }
+
+// Spans reports whether the wait was under way at some moment of a fault. The zero Wait spans none.
+func (w Wait) Spans(f Fault) bool {
+	if w == (Wait{}) || w.Due < f.Begin {
+		return false
+	}
+	return f.End == 0 || w.Begin <= max(f.End, f.Whole)
+}
+
+// LaterFaults returns the indexes of the faults that the wait of a deviation spans, after the one under which it is listed.
+func (r *Report) LaterFaults(d Deviation, under int) (later []int) {
+	for i := under + 1; i < len(r.Outages); i++ {
+		if d.Wait.Spans(r.Outages[i].Fault) {
+			later = append(later, i)
+		}
+	}
+	return later
 }
 
 // Possible is a possible deviation with all its instances in a window.
@@ -62,6 +85,15 @@ func (f *Found) addPossible(p Possible) {
 	}
 }
 
+func (f *Found) addAll(more Found) {
+	f.Count += more.Count
+	f.First = append(f.First, more.First...)
+	f.First = f.First[:min(len(f.First), MaxDeviations)]
+	for _, p := range more.Possible {
+		f.addPossible(p)
+	}
+}
+
 func (f *Found) add(d Deviation) {
 	if d.Possible {
 		f.addPossible(Possible{First: d, Instances: 1})
@@ -70,58 +102,6 @@ func (f *Found) add(d Deviation) {
 	if f.Count++; len(f.First) < MaxDeviations {
 		f.First = append(f.First, d)
 	}
-}
-
-// Windows assigns deviations to faults by time. The window of a fault begins with the
-// fault. It ends some time after everything was whole again, or with the next fault. The
-// methods are safe for concurrent use.
-type Windows struct {
-	after time.Duration
-
-	mu sync.Mutex // guards the fields below
-	// windows has one window for each fault, in the order of the faults.
-	windows []window
-	outside Found
-}
-
-// window is the window of one fault; until is 0 while its end is not known.
-type window struct {
-	begin, until time.Duration
-	found        Found
-}
-
-// NewWindows returns Windows whose windows end the given time after everything is whole again.
-func NewWindows(after time.Duration) *Windows { return &Windows{after: after} }
-
-// Tell records the beginning and the end of a fault. It can serve as Schedule.Tell.
-func (w *Windows) Tell(f Fault) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	last := len(w.windows) - 1
-	if last < 0 || w.windows[last].begin != f.Begin {
-		w.windows = append(w.windows, window{begin: f.Begin})
-		last++
-	}
-	if f.End > 0 {
-		w.windows[last].until = max(f.End, f.Whole) + w.after
-	}
-}
-
-// Add adds a deviation to the window of the last fault that began before it. If there is
-// no such fault, or its window has ended, the deviation counts as outside.
-func (w *Windows) Add(d Deviation) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for i := len(w.windows) - 1; i >= 0; i-- {
-		if in := &w.windows[i]; in.begin <= d.At {
-			if in.until == 0 || d.At <= in.until {
-				in.found.add(d)
-				return
-			}
-			break
-		}
-	}
-	w.outside.add(d)
 }
 
 // Deviations has the deviations of all instances that do not belong to the workload.
@@ -134,6 +114,9 @@ type Deviations struct {
 	Missing string
 	// Checked says what was checked during the drill, in a line for each specification.
 	Checked []string
+
+	// adjoining is set if Outside has only the time before the first fault.
+	adjoining bool
 }
 
 // InFaults counts the deviations in the windows of faults; 0 if d is nil.
@@ -145,26 +128,4 @@ func (d *Deviations) InFaults() int {
 		}
 	}
 	return n
-}
-
-// Sorted groups the deviations by the given faults, which must be in the order of their
-// beginnings. Deviations in the window of any other fault count as outside.
-func (w *Windows) Sorted(faults []Fault) *Deviations {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	d := &Deviations{ByFault: make([]Found, len(faults)), Outside: w.outside.clone()}
-	for _, in := range w.windows {
-		i := slices.IndexFunc(faults, func(f Fault) bool { return f.Begin == in.begin })
-		if i >= 0 {
-			d.ByFault[i] = in.found.clone()
-			continue
-		}
-		d.Outside.Count += in.found.Count
-		d.Outside.First = append(d.Outside.First, in.found.First...)
-		for _, p := range in.found.Possible {
-			d.Outside.addPossible(p)
-		}
-	}
-	d.Outside.First = d.Outside.First[:min(len(d.Outside.First), MaxDeviations)]
-	return d
 }

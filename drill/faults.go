@@ -44,6 +44,15 @@ type Fault struct {
 	Proof string
 }
 
+// Verified reports whether Spex has checked that the fault took effect: the Breaker has a proof, or the cluster has missed the node.
+// Otherwise Spex knows at most that the commands for the fault succeeded.
+func (f Fault) Verified() bool {
+	if f.Error != "" {
+		return false
+	}
+	return f.Proof != "" || !f.Service && f.Kind != Isolate
+}
+
 // Outage states for how long a fault kept writes from being acknowledged.
 type Outage struct {
 	Fault Fault

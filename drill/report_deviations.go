@@ -25,18 +25,22 @@ func (r *Report) writeDeviations(b *strings.Builder) {
 		if f.Error != "" {
 			lasted = "which failed"
 		}
-		fmt.Fprintf(b, "%s %s at %s, %s: %s\n", f.Kind, f.target(), rounded(f.Begin), lasted, found.summary())
+		fmt.Fprintf(b, "%s, %s: %s\n", f.name(), lasted, found.summary())
 		if f.Proof != "" {
 			fmt.Fprintf(b, "  %s\n", f.Proof)
+		} else if f.Error == "" && !f.Verified() {
+			b.WriteString("  Spex has not verified that this fault took effect\n")
 		}
-		found.write(b)
+		found.write(b, func(one Deviation) string { return r.describeWait(one, i) })
 	}
-	if len(d.ByFault) > 0 {
-		fmt.Fprintf(b, "at any other time: %s\n", d.Outside.summary())
-	} else {
-		fmt.Fprintf(b, "during the drill: %s\n", d.Outside.summary())
+	outside := "at any other time"
+	if len(d.ByFault) == 0 {
+		outside = "during the drill"
+	} else if d.adjoining {
+		outside = "before the first fault"
 	}
-	d.Outside.write(b)
+	fmt.Fprintf(b, "%s: %s\n", outside, d.Outside.summary())
+	d.Outside.write(b, func(Deviation) string { return "" })
 	for _, line := range d.Checked {
 		fmt.Fprintf(b, "%s\n", line)
 	}
@@ -44,6 +48,21 @@ func (r *Report) writeDeviations(b *strings.Builder) {
 		fmt.Fprintf(b, "SOME MAY BE MISSING: %s\n", d.Missing)
 	}
 }
+
+// describeWait names the later faults that the wait of a deviation spans, or returns "" if there are none.
+func (r *Report) describeWait(d Deviation, under int) string {
+	var names []string
+	for _, i := range r.LaterFaults(d, under) {
+		names = append(names, r.Outages[i].Fault.name())
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "its wait also spans " + strings.Join(names, ", ")
+}
+
+// name tells the fault from all others of a drill.
+func (f Fault) name() string { return fmt.Sprintf("%s %s at %s", f.Kind, f.target(), rounded(f.Begin)) }
 
 // target names the node or service of the fault.
 func (f Fault) target() string {
@@ -65,14 +84,18 @@ func (f Found) summary() string {
 }
 
 // write lists the deviations and then the possible ones, one on each line. Each explanation stands once, below the
-// first deviation that has it.
-func (f Found) write(b *strings.Builder) {
+// first deviation that has it. The text of describeWait, if any, stands below each.
+func (f Found) write(b *strings.Builder, describeWait func(Deviation) string) {
 	told := map[string]bool{"": true}
 	line := func(d Deviation, more string) {
 		fmt.Fprintf(b, "  %s  %s/%s  %s#%d  %s%s\n", rounded(d.At), termtext.Visible(d.Namespace), termtext.Visible(d.Spec), termtext.Visible(d.Instance), d.Seq, termtext.Visible(cmp.Or(d.Title, d.What)), more)
 		if !told[d.Why] {
 			fmt.Fprintf(b, "      %s\n", termtext.Visible(d.Why))
 			told[d.Why] = true
+		}
+		wait := describeWait(d)
+		if wait != "" {
+			fmt.Fprintf(b, "      %s\n", wait)
 		}
 	}
 	for _, d := range f.First[:min(len(f.First), maxShown)] {
