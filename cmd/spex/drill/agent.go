@@ -72,8 +72,11 @@ process that is started again has another id. Shell commands take precedence ove
 
 The agent sends signals only to a process that it can identify: a Spex server, or one
 with the text of --process in its command line. After a kill it checks that the process
-is gone, and later that a process runs again; without a process id the drill can only
-check whether the cluster misses the node.
+is gone, and later that a process runs again.
+
+An agent needs no process: two commands are enough to fail over a managed database, or
+to drive a proxy. The drill then says that Spex has not verified the fault, unless the
+cluster misses a node. A command that fails, or takes over a minute, fails the drill.
 
 If --start-command leaves a program in the background, redirect its output to a file.
 Otherwise nobody can read that output, and it fills the disk.
@@ -86,7 +89,8 @@ Anyone who knows the token can do all of this. The agent listens on loopback unl
 --listen is given, and does not encrypt: reach it through SSH or another tunnel.`,
 		Example: `  spex drill agent --token-file token -- spex server --config /etc/spex.yaml
   spex drill agent --token-file token --pid-file /run/spex.pid --start-command 'systemctl start spex'
-  spex drill agent --token-file token --pid-command 'systemctl show -p MainPID --value payment' --process payment.jar --start-command 'systemctl start payment'`,
+  spex drill agent --token-file token --pid-command 'systemctl show -p MainPID --value payment' --process payment.jar --start-command 'systemctl start payment'
+  spex drill agent --token-file token --isolate-command 'toxiproxy-cli toggle db' --connect-command 'toxiproxy-cli toggle db'`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 && cmd.ArgsLenAtDash() != 0 {

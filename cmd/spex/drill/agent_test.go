@@ -230,10 +230,11 @@ func TestDrillAgentServices(t *testing.T) {
 		t.Errorf("an agent of which two drills ask something: %v", err)
 	}
 	f.agents = []string{"payment=" + blind.urls["n1"]}
-	var usage *cli.UsageError
-	if _, err := newAgents(context.Background(), a, f, []string{"n1"}); !errors.As(err, &usage) || !strings.Contains(err.Error(), "must know the process id") {
-		t.Errorf("an agent that sees no process: %v", err)
+	b, err = newAgents(t.Context(), a, f, []string{"n1"})
+	if err != nil || len(b.Services()) != 1 || !strings.Contains(said.String(), "cannot verify its faults") {
+		t.Errorf("an agent that sees no process: %v, and it said %q", err, said.String())
 	}
+	var usage *cli.UsageError
 	if err := checkService("n11", agentAnswer{Sees: true, Server: true, Process: "7 (spex server)"}, []string{"n1", "n2"}); !errors.As(err, &usage) || !strings.Contains(err.Error(), "one of n1, n2") {
 		t.Errorf("a misspelt node: %v", err)
 	}

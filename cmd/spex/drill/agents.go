@@ -59,7 +59,11 @@ func newAgents(ctx context.Context, a *cli.App, f *drillFlags, nodes []string) (
 			return nil, err
 		}
 		b.services = append(b.services, name)
-		a.Notef("drill: %s is no node of the cluster, so the drill breaks it as a service of yours: process %s", name, answer.Process)
+		process := "process " + answer.Process
+		if !answer.Sees {
+			process = "its agent knows no process, so Spex cannot verify its faults"
+		}
+		a.Notef("drill: %s is no node of the cluster, so the drill breaks it as a service of yours: %s", name, process)
 	}
 	return b, nil
 }
@@ -83,14 +87,10 @@ func (f *drillFlags) checkAgent(name string, answer agentAnswer) error {
 	return nil
 }
 
-// checkService returns an error if an agent is not suited for a service. The cluster notices when a
-// node is killed, but only the agent can prove that a service was killed.
+// checkService returns an error if the agent of a supposed service breaks a Spex server.
 func checkService(name string, answer agentAnswer, nodes []string) error {
-	switch {
-	case answer.Server:
+	if answer.Server {
 		return cli.Usagef("--agent %s: the agent is for a Spex server, process %s, but the cluster has no node %q: give the name of that server's node, one of %s", name, answer.Process, name, strings.Join(nodes, ", "))
-	case !answer.Sees:
-		return cli.Usagef("--agent %s: no node of the cluster has this name (there are %s), and the agent of a service must know the process id: correct the name, or start the agent of the service with --pid-file or --pid-command, and --process", name, strings.Join(nodes, ", "))
 	}
 	return nil
 }

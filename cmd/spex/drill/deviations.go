@@ -48,14 +48,12 @@ type drillWatch struct {
 	lostBefore losses
 	// only is the one namespace that counts, or "" if all do.
 	only string
-	// open has a line for each specification whose deadlines were open when the last window ended.
-	open []string
-	// expire is --expire-deadlines, and expired is why that option fails the drill.
-	expire  bool
-	expired error
-
-	// settle is --settle, and undelivered says why sources may still have steps of the drill.
-	settle      time.Duration
+	// clock converts the times of the cluster, and limits tells when a wait began.
+	clock  clusterClock
+	limits *limitsCache
+	// deadlines has those that were open at the end.
+	deadlines deadlineResult
+	// undelivered says why sources may still have steps of the drill.
 	undelivered string
 
 	// young has the findings that a late step may withdraw.
@@ -65,15 +63,10 @@ type drillWatch struct {
 
 	describe describer
 	// last is the id of the newest report of each shard, to skip reports that arrive twice.
-	last map[uint32]uint64
-	// late is the shortest time between the creation of a report by the clock of its server and its
-	// arrival by the local clock. It corrects for clocks that differ. known is set after the first
-	// report.
-	late    time.Duration
-	known   bool
+	last    map[uint32]uint64
 	missing string
-	// kinds has one of the deviations with each id.
-	kinds map[drill.Deviation]bool
+	// inFaults counts the deviations in the windows of faults. Its keys have only what tells one entry of the list of deviations from another.
+	inFaults map[drill.Deviation]int
 
 	stop context.CancelFunc
 	work sync.WaitGroup
@@ -81,12 +74,11 @@ type drillWatch struct {
 
 // watchDeviations starts the watch, and returns when a server has answered.
 func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []string, since func(time.Time) (time.Duration, bool)) (*drillWatch, error) {
-	d := newDrillWatch(a.Now, f.describe, f.settle)
+	d := newDrillWatch(a.Now, f.describe)
 	d.since = since
 	options := client.Options{Addresses: addrs, Namespace: a.Namespace(), Timeout: f.patience, AttemptTimeout: cli.MinAttempt}
 	a.Identify(&options)
 	d.only = f.only
-	d.expire = f.expireDeadlines
 	var err error
 	if d.before, err = readStanding(ctx, options, d.only); err != nil {
 		d.before, d.missing = nil, err.Error()
@@ -95,10 +87,14 @@ func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []str
 	if err != nil {
 		d.missing = err.Error()
 	}
-	d.options = options
+	d.options, d.limits.options = options, options
 	c, err := client.Dial(ctx, options)
 	if err != nil {
 		return nil, err
+	}
+	status, _ := c.Status(ctx, false) // without it, the first report shows the cluster's clock
+	if status.GetTime() != nil {
+		d.clock.observe(status.GetTime().AsTime(), d.now())
 	}
 	began := make(chan struct{})
 	opts := client.WatchOptions{
@@ -140,8 +136,17 @@ func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []str
 	}
 }
 
-func newDrillWatch(now func() time.Time, describe describer, after time.Duration) *drillWatch {
-	return &drillWatch{now: now, settle: after, windows: drill.NewWindows(after), describe: describe, last: map[uint32]uint64{}, kinds: map[drill.Deviation]bool{}}
+func newDrillWatch(now func() time.Time, describe describer) *drillWatch {
+	return &drillWatch{
+		now: now, windows: drill.NewAdjoiningWindows(), describe: describe, limits: &limitsCache{known: map[specVersion]timeLimits{}},
+		last: map[uint32]uint64{}, inFaults: map[drill.Deviation]int{},
+	}
+}
+
+// at converts a time of the cluster into the time since the drill began.
+func (d *drillWatch) at(t time.Time) time.Duration {
+	at, _ := d.since(d.clock.local(t))
+	return at
 }
 
 // collect reads reports until the watch ends.
@@ -170,10 +175,8 @@ func (d *drillWatch) addReport(r client.Report) {
 	}
 	d.last[r.GetShard()] = r.GetId()
 	made := r.GetTime().AsTime()
-	if late := d.now().Sub(made); !d.known || late < d.late {
-		d.late, d.known = late, true
-	}
-	if _, running := d.since(made.Add(d.late)); !running || r.GetSpec() == drill.DefaultSpec {
+	d.clock.observe(made, d.now())
+	if _, running := d.since(d.clock.local(made)); !running || r.GetSpec() == drill.DefaultSpec {
 		return
 	}
 	if !d.young.take(r, d.now()) && r.GetKind() != typesv1.ReportKind_REPORT_KIND_WITHDRAWN {
@@ -183,13 +186,31 @@ func (d *drillWatch) addReport(r client.Report) {
 
 // count adds the deviation of a report to its window.
 func (d *drillWatch) count(r client.Report) {
-	if deviation, ok := d.describe(r); ok {
-		deviation.At, _ = d.since(r.GetTime().AsTime().Add(d.late))
-		d.windows.Add(deviation)
-		if !deviation.Possible {
-			d.kinds[drill.Deviation{Namespace: deviation.Namespace, Spec: deviation.Spec, ID: deviation.ID, Kind: deviation.Kind}] = true
-		}
+	one, ok := d.describe(r)
+	if !ok {
+		return
 	}
+	one.At, one.Wait = d.at(r.GetTime().AsTime()), d.waitOf(r)
+	d.windows.Add(one)
+	if !one.Possible && d.windows.Covers(one.At) {
+		d.inFaults[drill.Deviation{Namespace: one.Namespace, Spec: one.Spec, ID: one.ID, Kind: one.Kind}]++
+	}
+}
+
+// waitOf returns the wait that has run out, or the zero Wait if a report is about neither a deadline nor a timeout.
+func (d *drillWatch) waitOf(r client.Report) drill.Wait {
+	kind := cmp.Or(r.GetPossible().GetKind(), r.GetKind())
+	if kind != typesv1.ReportKind_REPORT_KIND_TIMEOUT && kind != typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE {
+		return drill.Wait{}
+	}
+	due := d.at(cmp.Or(r.GetDeadline(), r.GetTime()).AsTime())
+	length := r.GetFinding().GetWithin().AsDuration()
+	if length == 0 {
+		// If the specification cannot be read, the deviation still counts, for the fault at which it fell due.
+		limits, _ := d.limits.get(context.Background(), specVersion{specName{r.GetNamespace(), r.GetSpec()}, r.GetSpecVersion()})
+		length = limits.of(r.GetPossible().GetRule(), cmp.Or(r.GetPossible().GetTransition().GetFrom(), r.GetState()))
+	}
+	return drill.Wait{Begin: due - length, Due: due}
 }
 
 // end stops the watch.
@@ -208,6 +229,9 @@ func (d *drillWatch) result(r *drill.Report) *drill.Deviations {
 	}
 	out := d.windows.Sorted(faults)
 	out.Missing = cmp.Or(d.missing, d.undelivered)
+	if d.deadlines.failed != nil {
+		out.Missing = cmp.Or(out.Missing, d.deadlines.failed.Error())
+	}
 	return out
 }
 
@@ -218,8 +242,8 @@ type gates struct {
 	idle bool
 	// dead says which services did not run at the end, or could not be asked. It fails both gates.
 	dead error
-	// open is set if deadlines or timeouts were not judged. That fails no gate: under traffic, some are always open.
-	open bool
+	// notJudged says which deadlines or timeouts of the faults are still open. That fails no gate: they may have days left.
+	notJudged string
 	// possible is the number of possible deviations that are open or back. They fail only --fail-on-unchecked.
 	possible int
 	// lost has the lost commits of the drill, or is nil if they could not be read. They too fail only --fail-on-unchecked.
@@ -260,23 +284,23 @@ func (d *drillWatch) decide(found *drill.Deviations, after *standing) (g gates) 
 		after.dropCleared(found)
 		possible := after.possible()
 		found.Checked, g.possible = append(found.Checked, possible...), len(possible)
-		failing = d.failing(found, after)
+		failing = d.failing(after)
 		g.idle, g.deviation = after.gate(triage.Gates{Deviation: true}, d.before, noStep)
 		_, g.unchecked = after.gate(triage.Gates{Unchecked: true}, d.before, noStep)
 	}
 	if g.idle {
 		found.Checked = append(found.Checked, "NOTHING WAS CHECKED: "+d.noStep())
 	}
-	found.Checked, g.open = append(found.Checked, d.open...), len(d.open) > 0
+	found.Checked, g.notJudged = append(found.Checked, d.deadlines.lines...), d.deadlines.notJudged
 	if found.Missing != "" {
 		g.deviation = fmt.Errorf("no deviation was seen during the faults, but some may have been missed: %s", found.Missing)
 		g.unchecked = cli.AnswerNo("not everything was checked: %s", found.Missing)
 	}
-	g.deviation = cmp.Or(g.deviation, d.expired)
+	g.deviation = cmp.Or(g.deviation, d.deadlines.expired)
 	unread := after.unreadOutboxes()
 	found.Checked = append(found.Checked, unread...)
 	if failing > 0 && len(unread) == 0 { // else the gate fails for the relay, whose rows may withdraw them
-		g.deviation = cli.AnswerNo("your instances had %s during the faults", cli.Plural(failing, "deviation"))
+		g.deviation = cli.AnswerNo("your instances had %s during the faults or after them", cli.Plural(failing, "deviation"))
 	}
 	return g
 }
@@ -290,22 +314,12 @@ func (d *drillWatch) noStep() string {
 	return "none of your instances" + where + " took a step during the drill (beginnings do not count)"
 }
 
-// failing counts the deviations during faults that the list does not excuse. Those that were only counted are excused if all are.
-func (d *drillWatch) failing(found *drill.Deviations, list *standing) (n int) {
-	all := true
-	for kind := range d.kinds {
-		all = all && list.excuses(kind)
-	}
-	for _, f := range found.ByFault {
-		n += f.Count
-		for _, one := range f.First {
-			if list.excuses(one) {
-				n--
-			}
+// failing counts the deviations from the first fault on that the list does not excuse.
+func (d *drillWatch) failing(list *standing) (n int) {
+	for kind, count := range d.inFaults {
+		if !list.excuses(kind) {
+			n += count
 		}
-	}
-	if all {
-		return 0
 	}
 	return n
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
@@ -25,7 +26,7 @@ func TestDrillWatch(t *testing.T) {
 	describe := func(r client.Report) (drill.Deviation, bool) {
 		return drill.Deviation{Instance: r.GetInstance(), Seq: r.GetSeq()}, !r.GetAllowed()
 	}
-	d := newDrillWatch(func() time.Time { return now }, describe, 0)
+	d := newDrillWatch(func() time.Time { return now }, describe)
 	d.since = func(t time.Time) (time.Duration, bool) { return t.Sub(begin), !t.Before(begin) }
 	fault := drill.Fault{Kind: drill.Kill, Node: "payment", Service: true, Begin: 10 * time.Second}
 	d.windows.Tell(fault)
@@ -84,9 +85,66 @@ func TestWhatFailsADrill(t *testing.T) {
 		"from an earlier release":    {"", "timeout", "order", true},
 	} {
 		one := drill.Deviation{Namespace: "shop", Spec: c.spec, ID: c.id, Kind: c.kind}
-		watch := &drillWatch{kinds: map[drill.Deviation]bool{one: true}}
-		if n := watch.failing(&drill.Deviations{ByFault: []drill.Found{{Count: 200, First: []drill.Deviation{one}}}}, list); n > 0 != c.fails {
+		watch := &drillWatch{inFaults: map[drill.Deviation]int{one: 200}}
+		if n := watch.failing(list); n > 0 != c.fails {
 			t.Errorf("%s: %d fail", name, n)
+		}
+	}
+}
+
+// A window lists only its first deviations, and the gate must still know which of the others are known.
+func TestKnownAndEarlierDeviationsFailNoDrill(t *testing.T) {
+	list := &standing{lists: map[specName]*spexv1.ListDeviationsResponse{{"shop", "order"}: {
+		Summary: &spexv1.DeviationSummary{}, List: []*spexv1.DeviationInfo{{Id: "open", Fails: true}, {Id: "known"}},
+	}}}
+	d := watchWithFaults(drill.Fault{Begin: 10 * time.Second, End: 11 * time.Second})
+	add := func(id string, at int) {
+		d.count(client.Report{Report: &spexv1.Report{DeviationId: id, Time: second(at)}})
+	}
+	add("open", 9)
+	for range 2 * drill.MaxDeviations {
+		add("known", 12)
+	}
+	before := d.failing(list)
+	add("open", 3600)
+	after := d.failing(list)
+	if before != 0 || after != 1 {
+		t.Errorf("%d fail, and %d with a new one long after the fault; want 0 and 1", before, after)
+	}
+}
+
+// watchWithFaults returns a watch of a drill that began at second(0), and of the specification shop/order with orderLimits.
+func watchWithFaults(faults ...drill.Fault) *drillWatch {
+	d := newDrillWatch(time.Now, func(r client.Report) (drill.Deviation, bool) {
+		return drill.Deviation{Namespace: "shop", Spec: "order", ID: r.GetDeviationId()}, true
+	})
+	d.since = func(t time.Time) (time.Duration, bool) { return t.Sub(second(0).AsTime()), true }
+	d.limits.known[specVersion{specName: order}] = orderLimits
+	for _, f := range faults {
+		d.windows.Tell(f)
+	}
+	return d
+}
+
+func TestTheWaitOfAReport(t *testing.T) {
+	const overdue = typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE
+	computed := &typesv1.Finding{Rule: "computed", Within: durationpb.New(7 * time.Second)}
+	for name, c := range map[string]struct {
+		report     *spexv1.Report
+		begin, due time.Duration
+	}{
+		"a rule":               {&spexv1.Report{Kind: overdue, Deadline: second(98), Finding: computed}, 91, 98},
+		"a transition timeout": {&spexv1.Report{Kind: client.ReportTimeout, Deadline: second(98), State: "paid"}, 68, 98},
+		"a possible deadline":  {&spexv1.Report{Possible: &typesv1.PossibleDeviation{Kind: overdue, Rule: "ships"}}, 80, 100},
+		"a possible timeout": {&spexv1.Report{Possible: &typesv1.PossibleDeviation{
+			Kind: client.ReportTimeout, Transition: &typesv1.Transition{From: "cart"},
+		}}, 90, 100},
+		"a step that was lost": {&spexv1.Report{Kind: client.ReportLostStep, Deadline: second(98)}, 0, 0},
+	} {
+		c.report.Namespace, c.report.Spec, c.report.Time = "shop", "order", second(100)
+		got := watchWithFaults().waitOf(client.Report{Report: c.report})
+		if got != (drill.Wait{Begin: c.begin * time.Second, Due: c.due * time.Second}) {
+			t.Errorf("%s: %+v, want from %d to %d s", name, got, c.begin, c.due)
 		}
 	}
 }

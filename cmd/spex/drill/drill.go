@@ -37,7 +37,7 @@ type drillFlags struct {
 	patience     time.Duration
 	// only is the namespace that the user has given to a drill without load, or "". With load, that namespace is the drill's own.
 	only string
-	// failOnDeviation makes the answer "no" if an instance of the user deviated during a fault.
+	// failOnDeviation makes the answer "no" if an instance of the user deviated from the first fault on.
 	failOnDeviation bool
 	// expireDeadlines makes the answer "no" if an instance from before the end of the last fault has an open deadline.
 	expireDeadlines bool
@@ -74,8 +74,10 @@ As with 'spex cluster shards', that cannot be undone.
 
 If no node of the cluster has the name of an agent, that agent breaks a service of yours.
 For each fault the report lists which of your instances deviated from their specification,
-from the beginning of the fault until --settle after everything ran again. It also lists
-possible deviations, which fail only --fail-on-unchecked: give both gates.
+from its beginning until the next fault, or the end. A missed deadline or timeout stands
+under the first fault of its wait. After the last fault, the drill waits at most --patience
+for those that were open during a fault. The report also lists possible deviations, which
+fail only --fail-on-unchecked: give both gates.
 
 With --no-load the drill breaks only such services. It starts no clients, writes nothing to
 the cluster, and does not check Spex itself. It implies --fail-on-deviation, and also ends
@@ -138,12 +140,12 @@ undone.`,
 	fl.IntVar(&f.groups, "groups", 8, "`number` of groups of clients; each group shares one instance at a time")
 	fl.IntVar(&f.clients, "clients", drill.DefaultClients, "`number` of clients of a group")
 	fl.Uint64Var(&f.seed, "seed", 0, "`number` that decides what the clients do and which nodes are broken; default: a random one")
-	fl.StringVar(&f.html, "html", "", "`file` for a picture of the broken instances, or of some others if none is broken")
+	fl.StringVar(&f.html, "html", "", "`file` for a page with the report, and a picture of the faults and of the drill's own instances")
 	fl.StringVar(&f.history, "history", "", "`file` for every call and response, as JSON")
 	fl.BoolVar(&f.keep, "keep", false, "do not delete the instances and the specification afterwards")
 	fl.BoolVar(&f.compare, "compare", true, "compare the states of all replicas at the end, which costs a walk over all of them")
-	cli.DurationVar(fl, &f.patience, "patience", time.Minute, "`time` that the cluster may take to be whole again, after a fault and at the end")
-	fl.BoolVar(&f.failOnDeviation, "fail-on-deviation", false, "exit with status 1 also when one of your instances deviated during a fault, unless that is known or on_error accepts it, or if none took a step")
+	cli.DurationVar(fl, &f.patience, "patience", time.Minute, "`time` that the cluster may take to be whole again, after a fault and at the end; also the longest wait for deadlines")
+	fl.BoolVar(&f.failOnDeviation, "fail-on-deviation", false, "exit with status 1 also when one of your instances deviated from the first fault on, unless that is known or on_error accepts it, or if none took a step")
 	fl.BoolVar(&f.expireDeadlines, "expire-deadlines", false, "count the deadlines and timeouts that are open at the end as missed, if their instances began before the last fault ended")
 	fl.BoolVar(&f.failOnUnchecked, "fail-on-unchecked", false, "exit with status 1 also for a possible deviation, when anything else of your specifications was not checked, or if none of your instances took a step")
 	f.breaks = func() (flag string) {

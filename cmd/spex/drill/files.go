@@ -1,11 +1,17 @@
 package drill
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"html"
 	"io"
 	"os"
+	"strings"
 
+	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/sys/atomicfile"
 )
@@ -27,27 +33,39 @@ func (f *drillFlags) checkWritable() error {
 	return nil
 }
 
-// writeFiles writes the files of --html and --history.
-func (f *drillFlags) writeFiles(h *drill.History, final *drill.Final, v *drill.Verdict, r *drill.Report) error {
-	var errs []error
-	if f.history != "" {
-		errs = append(errs, atomicfile.Write(f.history, 0o644, func(w io.Writer) error {
-			return json.NewEncoder(w).Encode(struct {
-				*drill.History
-				Final *drill.Final `json:"final"`
-			}{h, final})
-		}))
+// publish prints the report, and writes the page of --html. text writes the report for people.
+func (f *drillFlags) publish(a *cli.App, r *drill.Report, g gates, text func(io.Writer)) error {
+	document := drillReport(r)
+	document.Lost, document.NotJudged = g.lost, cli.Optional(g.notJudged)
+	return errors.Join(a.Emit(document, func(w io.Writer, _ cli.Painter) { text(w) }), f.writePage(r, text))
+}
+
+// writePage writes the file of --html: the picture of the faults and of the drill's own calls, and below it the report for people.
+func (f *drillFlags) writePage(r *drill.Report, text func(io.Writer)) error {
+	if f.html == "" {
+		return nil
 	}
-	if f.html != "" {
-		marks := r.Marks()
-		if r.Incomplete != "" {
-			marks = append(marks, drill.Marking{Label: "THE DRILL COULD NOT FINISH AS REQUESTED", End: r.Duration})
-		}
-		out, err := os.Create(f.html)
-		if err == nil {
-			err = errors.Join(v.WriteHTML(out, marks...), out.Close())
-		}
-		errs = append(errs, err)
+	var picture bytes.Buffer
+	err := cmp.Or(r.Verdict, &drill.Verdict{}).WriteHTML(&picture, r.Marks()...)
+	if err != nil {
+		return err
 	}
-	return errors.Join(errs...)
+	var report strings.Builder
+	text(&report)
+	// The picture has no such tag in its data, since JSON escapes "<".
+	section := fmt.Sprintf("<pre style=\"margin: 1em; white-space: pre-wrap\">%s</pre></body>", html.EscapeString(report.String()))
+	return os.WriteFile(f.html, bytes.Replace(picture.Bytes(), []byte("</body>"), []byte(section), 1), 0o666)
+}
+
+// writeHistory writes the file of --history.
+func (f *drillFlags) writeHistory(h *drill.History, final *drill.Final) error {
+	if f.history == "" {
+		return nil
+	}
+	return atomicfile.Write(f.history, 0o644, func(w io.Writer) error {
+		return json.NewEncoder(w).Encode(struct {
+			*drill.History
+			Final *drill.Final `json:"final"`
+		}{h, final})
+	})
 }

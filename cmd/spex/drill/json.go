@@ -15,7 +15,7 @@ type ReportJSON struct {
 	Incomplete *string              `json:"incomplete"`         // why the drill could not finish as requested
 	Seed       uint64               `json:"seed"`               // for `--seed`; up to 2^64
 	Started    string               `json:"started"`            // the time of the first call
-	DurationMS float64              `json:"duration_ms"`        // how long the drill sent calls
+	DurationMS float64              `json:"duration_ms"`        // how long the drill sent calls; with `--no-load`: how long it watched
 	Counts     drillCountsJSON      `json:"counts"`             // the workload
 	P50Millis  float64              `json:"p50_ms"`             // median latency of acknowledged writes
 	P99Millis  float64              `json:"p99_ms"`             // its 99th percentile
@@ -27,11 +27,13 @@ type ReportJSON struct {
 	Linearized int                  `json:"linearized"`         // instances whose calls were checked for an order
 	Undecided  int                  `json:"undecided"`          // instances whose check took too long
 	Violations []drillViolationJSON `json:"violations"`         // the broken promises
-	Outside    *drillFoundJSON      `json:"deviations_outside"` // those outside the windows of all faults; null if not watched
+	Outside    *drillFoundJSON      `json:"deviations_outside"` // those from before the first fault; null if not watched
 	Missing    *string              `json:"deviations_missing"` // why some deviations may be missing
 	Checked    []string             `json:"deviations_checked"` // what was checked during the drill, in a line for each of your specifications
 
 	Lost *view.LostListJSON `json:"lost_commits"` // what the databases of outboxes have lost during the drill; null if not watched
+
+	NotJudged *string `json:"deadlines_not_judged"` // why a fault may have lost something unnoticed, such as a deadline after `--patience`
 }
 
 type drillCountsJSON struct {
@@ -64,7 +66,8 @@ type drillFaultJSON struct {
 	Error        *string         `json:"error"`       // why the fault could not be caused or ended
 	Service      bool            `json:"service"`     // `node` names one of your services
 	Proof        *string         `json:"proof"`       // what the agent observed of the process
-	Deviations   *drillFoundJSON `json:"deviations"`  // those in the window of the fault; null if not watched, as with `--dev`
+	Verified     bool            `json:"verified"`    // Spex has checked that the fault took effect
+	Deviations   *drillFoundJSON `json:"deviations"`  // those that belong to the fault; null if not watched, as with `--dev`
 }
 
 // drillFoundJSON has the first deviations of a period, and how many there were.
@@ -91,6 +94,15 @@ type drillDeviationJSON struct {
 	What      string  `json:"what"` // what happened
 	Why       *string `json:"why"`  // why that is wrong
 	ID        string  `json:"id"`   // its id in `spex deviations`
+
+	Wait        *drillWaitJSON `json:"wait"`         // null unless a deadline or timeout was missed
+	LaterFaults []int          `json:"later_faults"` // the later faults that the wait also spans, as indexes of `faults`, from 0
+}
+
+// drillWaitJSON is the time that an instance had for a step.
+type drillWaitJSON struct {
+	BeginMillis float64 `json:"begin_ms"` // when it began; negative if that was before the drill
+	DueMillis   float64 `json:"due_ms"`   // when it ran out
 }
 
 type drillOutageJSON struct {
@@ -111,15 +123,20 @@ type drillViolationJSON struct {
 // inMillis returns a duration in milliseconds, with the precision of microseconds.
 func inMillis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-func drillFound(f drill.Found) *drillFoundJSON {
-	possible := cli.MapSlice(f.Possible, func(p drill.Possible) drillPossibleJSON {
-		return drillPossibleJSON{drillDeviation(p.First), p.Instances}
-	})
-	return &drillFoundJSON{f.Count, cli.MapSlice(f.First, drillDeviation), possible}
-}
-
-func drillDeviation(d drill.Deviation) drillDeviationJSON {
-	return drillDeviationJSON{inMillis(d.At), d.Kind, d.Namespace, d.Spec, d.Instance, d.Seq, d.What, cli.Optional(d.Why), d.ID}
+// drillFound converts the deviations that are listed under a fault of a report. For those outside, under is past the last fault.
+func drillFound(r *drill.Report, f drill.Found, under int) *drillFoundJSON {
+	convert := func(d drill.Deviation) drillDeviationJSON {
+		out := drillDeviationJSON{
+			AtMillis: inMillis(d.At), Kind: d.Kind, Namespace: d.Namespace, Spec: d.Spec, Instance: d.Instance, Seq: d.Seq,
+			What: d.What, Why: cli.Optional(d.Why), ID: d.ID, LaterFaults: append([]int{}, r.LaterFaults(d, under)...),
+		}
+		if d.Wait != (drill.Wait{}) {
+			out.Wait = &drillWaitJSON{inMillis(d.Wait.Begin), inMillis(d.Wait.Due)}
+		}
+		return out
+	}
+	possible := cli.MapSlice(f.Possible, func(p drill.Possible) drillPossibleJSON { return drillPossibleJSON{convert(p.First), p.Instances} })
+	return &drillFoundJSON{f.Count, cli.MapSlice(f.First, convert), possible}
 }
 
 func drillReport(r *drill.Report) ReportJSON {
@@ -137,16 +154,16 @@ func drillReport(r *drill.Report) ReportJSON {
 	}
 	if out.Checked = []string{}; r.Deviations != nil {
 		out.Checked = append(out.Checked, r.Deviations.Checked...)
-		out.Outside, out.Missing = drillFound(r.Deviations.Outside), cli.Optional(r.Deviations.Missing)
+		out.Outside, out.Missing = drillFound(r, r.Deviations.Outside, len(r.Outages)), cli.Optional(r.Deviations.Missing)
 	}
 	for i, o := range r.Outages {
 		f := drillFaultJSON{
 			Kind: string(o.Fault.Kind), Node: o.Fault.Node, Leaderships: o.Fault.Leaderships, BeginMillis: inMillis(o.Fault.Begin), EndMillis: inMillis(o.Fault.End),
 			OutageMillis: inMillis(o.Worst), Shard: o.Shard, MedianMillis: inMillis(o.Median), Open: o.Open, Error: cli.Optional(o.Fault.Error),
-			Service: o.Fault.Service, Proof: cli.Optional(o.Fault.Proof),
+			Service: o.Fault.Service, Proof: cli.Optional(o.Fault.Proof), Verified: o.Fault.Verified(),
 		}
 		if r.Deviations != nil {
-			f.Deviations = drillFound(r.Deviations.ByFault[i])
+			f.Deviations = drillFound(r, r.Deviations.ByFault[i], i)
 		}
 		if o.Fault.Whole > 0 {
 			whole := inMillis(o.Fault.Whole)

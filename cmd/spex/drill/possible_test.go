@@ -17,7 +17,7 @@ import (
 func TestADrillNamesPossibleDeviationsAndFailsOnlyAsUnchecked(t *testing.T) {
 	begin := time.Unix(1_700_000_000, 0)
 	now := begin.Add(2 * time.Second)
-	d := newDrillWatch(func() time.Time { return now }, watch.NewDeviationReader(), 0)
+	d := newDrillWatch(func() time.Time { return now }, watch.NewDeviationReader())
 	d.since = func(t time.Time) (time.Duration, bool) { return t.Sub(begin), true }
 	fault := drill.Fault{Kind: drill.Kill, Node: "billing", Service: true, Begin: time.Second, End: 3 * time.Second}
 	d.windows.Tell(fault)

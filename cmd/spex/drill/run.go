@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // runDrill runs the whole drill. It writes the report even after an interrupt.
@@ -71,8 +72,11 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	}
 	evidence = true
 	if watch != nil {
-		watch.awaitSources(context.WithoutCancel(ctx), a, faults)
-		watch.findOpen(context.WithoutCancel(ctx), faults)
+		watch.awaitSources(context.WithoutCancel(ctx), a)
+		watch.awaitDeadlines(ctx, a, f, faults)
+		if watch.deadlines.waited {
+			_ = signal.Sleep(context.WithoutCancel(ctx), drillHeartbeat) // the report about the last deadline is still on its way
+		}
 	}
 	a.Notef("drill: reading %s", cli.Plural(h.Counts().Instances, "instance"))
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), f.patience)
@@ -107,11 +111,8 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	} else if report.Incomplete != "" {
 		cut = errors.New("the drill could not finish as requested: " + report.Incomplete)
 	}
-	document := drillReport(report)
-	document.Lost = gates.lost
-	err = errors.Join(
-		a.Emit(document, func(w io.Writer, _ cli.Painter) { writeResult(w, report, gates) }),
-		f.writeFiles(h, final, verdict, report), cut)
+	text := func(w io.Writer) { writeResult(w, report, gates) }
+	err = errors.Join(f.publish(a, report, gates, text), f.writeHistory(h, final), cut)
 	no := f.answer(report, gates)
 	if no != nil && err != nil {
 		a.Warnf("%v", err)
@@ -127,6 +128,9 @@ func writeResult(w io.Writer, r *drill.Report, g gates) {
 	}
 	if g.dead != nil {
 		cli.Printf(w, "YOUR SERVICES HAVE NOT PASSED: %v.\n", g.dead)
+	}
+	if g.notJudged != "" {
+		cli.Printf(w, "NOT ALL OF YOUR INSTANCES WERE JUDGED: %s.\n", g.notJudged)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 )
 
 // loadFlags are the flags that are about the drill's own clients.
-var loadFlags = []string{"groups", "clients", "split-to", "html", "history", "keep", "compare"}
+var loadFlags = []string{"groups", "clients", "split-to", "history", "keep", "compare"}
 
 // checkNoLoad returns an error if the other flags do not fit --no-load.
 func (f *drillFlags) checkNoLoad(given func(flag string) bool) error {
@@ -33,6 +34,10 @@ func (f *drillFlags) checkNoLoad(given func(flag string) bool) error {
 
 // runWithoutLoad runs the drill of --no-load, which only reads from the cluster. It writes the report even after an interrupt.
 func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
+	err := f.checkWritable()
+	if err != nil {
+		return err
+	}
 	a.DetachStderr(nil) // a drill that stands still, or dies, would leave a fault behind
 	breaker, addrs, _, err := drillBreaker(ctx, a, f)
 	if err != nil {
@@ -61,7 +66,7 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 			watch.windows.Tell(fault)
 			printFault(a, fault)
 		},
-		catchUp: func(faults []drill.Fault) { watch.awaitSources(last, a, faults) },
+		catchUp: func() { watch.awaitSources(last, a) },
 		steps: func() (uint64, error) {
 			now, err := readStanding(last, watch.options, watch.only)
 			if err != nil || now == nil {
@@ -73,37 +78,47 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 	}
 	report := &drill.Report{Seed: f.seed, Started: start, Checks: []string{}}
 	cut := d.run(ctx)
-	report.Duration = d.now()
 	for _, fault := range d.faults {
 		report.Outages = append(report.Outages, drill.Outage{Fault: fault})
 	}
-	watch.awaitSources(last, a, d.faults)
-	watch.findOpen(last, d.faults)
+	watch.awaitSources(last, a)
+	watch.awaitDeadlines(ctx, a, f, d.faults)
+	report.Duration = d.now()
 	_ = signal.Sleep(last, drillHeartbeat) // the reports about the last steps are still on their way
 	watch.awaitSettled(ctx, a)
 	report.Deviations = watch.result(report)
 	g := watch.gates(last, report.Deviations)
 	g.dead = checkServices(context.WithoutCancel(ctx), breaker, report.Deviations)
 	result := d.conclude(report, g, cut)
-	document := drillReport(report)
-	document.Lost = g.lost
-	return errors.Join(result, a.Emit(document, func(w io.Writer, _ cli.Painter) {
-		_ = report.WriteText(w)
-		if result == nil {
-			cli.Printf(w, "PASSED: steps were checked after each fault, and no deviation during the faults fails the drill.\n")
-			if g.possible > 0 {
-				cli.Printf(w, "This result leaves out %s: see above, and add --fail-on-unchecked.\n", cli.Plural(g.possible, "possible deviation"))
-			}
-			if g.lost != nil && len(lostLines(g.lost)) > 0 {
-				cli.Println(w, "This result leaves out the LOST COMMITS above: add --fail-on-unchecked.")
-			}
-			if g.open {
-				cli.Println(w, "The deadlines and timeouts that were still open are not part of this result: see NOT JUDGED above.")
-			}
-		} else {
-			cli.Printf(w, "NOT PASSED: %v.\n", result)
-		}
-	}))
+	return errors.Join(result, f.publish(a, report, g, func(w io.Writer) { writeServiceResult(w, report, g, result) }))
+}
+
+// writeServiceResult writes the report of a drill without load. result is why the drill has not passed, or nil.
+func writeServiceResult(w io.Writer, r *drill.Report, g gates, result error) {
+	_ = r.WriteText(w)
+	if result != nil {
+		cli.Printf(w, "NOT PASSED: %v.\n", result)
+		return
+	}
+	passed := "steps were checked after each fault, and no deviation fails the drill."
+	unverified := slices.DeleteFunc(slices.Clone(r.Outages), func(o drill.Outage) bool { return o.Fault.Verified() })
+	if len(unverified) > 0 {
+		passed += fmt.Sprintf(" Spex has not verified %d of %s.", len(unverified), cli.Plural(len(r.Outages), "fault"))
+	}
+	if g.notJudged == "" {
+		cli.Printf(w, "PASSED: %s\n", passed)
+	} else {
+		cli.Printf(w, "So far, %s\n", passed)
+	}
+	if g.possible > 0 {
+		cli.Printf(w, "This result leaves out %s: see above, and add --fail-on-unchecked.\n", cli.Plural(g.possible, "possible deviation"))
+	}
+	if g.lost != nil && len(lostLines(g.lost)) > 0 {
+		cli.Println(w, "This result leaves out the LOST COMMITS above: add --fail-on-unchecked.")
+	}
+	if g.notJudged != "" {
+		cli.Printf(w, "NOT EVERYTHING WAS JUDGED: %s.\n", g.notJudged)
+	}
 }
 
 // serviceDrill breaks services, one after the other, and notes after which faults no step was checked.
@@ -119,7 +134,7 @@ type serviceDrill struct {
 	// tell is called when a fault begins, and when it has ended.
 	tell func(drill.Fault)
 	// catchUp waits for the steps that are in sources. It may be nil.
-	catchUp func([]drill.Fault)
+	catchUp func()
 
 	faults []drill.Fault
 	// idle describes each fault in whose window no step was checked.
@@ -140,7 +155,7 @@ func (d *serviceDrill) run(ctx context.Context) error {
 		_ = signal.Sleep(ctx, f.settle)
 		after, err := d.steps()
 		if err == nil && after <= before && d.catchUp != nil {
-			d.catchUp(d.faults)
+			d.catchUp()
 			after, err = d.steps()
 		}
 		if err != nil {

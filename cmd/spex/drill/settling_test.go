@@ -16,7 +16,7 @@ import (
 func TestADrillCountsNoWithdrawnFinding(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	describe := func(r client.Report) (drill.Deviation, bool) { return drill.Deviation{Instance: r.GetInstance()}, true }
-	d := newDrillWatch(func() time.Time { return now }, describe, 0)
+	d := newDrillWatch(func() time.Time { return now }, describe)
 	d.since = func(time.Time) (time.Duration, bool) { return time.Minute, true }
 	d.stop = func() {}
 	fault := drill.Fault{Kind: drill.Kill, Begin: time.Second}
@@ -45,8 +45,8 @@ func TestADrillCountsNoWithdrawnFinding(t *testing.T) {
 func TestADrillFailsForAStoppedRelayAndNotForItsFindings(t *testing.T) {
 	key := specName{"shop", "plan"}
 	for source, want := range map[string]string{"outbox.till": `"outbox.till" has not been read`, "log": "1 deviation during the faults"} {
-		d := newDrillWatch(time.Now, nil, 0)
-		d.before, d.kinds[drill.Deviation{}] = &standing{}, true
+		d := newDrillWatch(time.Now, nil)
+		d.before, d.inFaults[drill.Deviation{}] = &standing{}, 1
 		after := &standing{specs: []specName{key}, lists: map[specName]*spexv1.ListDeviationsResponse{key: {
 			Checked: []*spexv1.Checked{{Steps: 9}}, BlindSpots: []*spexv1.BlindSpot{{Kind: "source_behind", Reason: "not_read", Source: source}},
 		}}}

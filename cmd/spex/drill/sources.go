@@ -3,35 +3,19 @@ package drill
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// awaitSources returns when Spex has the steps that are now in its sources. A deviation has the time of its report, so the window of the
-// last fault stays open meanwhile. A failure fails the gates.
-func (d *drillWatch) awaitSources(ctx context.Context, a *cli.App, faults []drill.Fault) {
+// awaitSources returns when Spex has the steps that are now in its sources. A failure fails the gates.
+func (d *drillWatch) awaitSources(ctx context.Context, a *cli.App) {
 	if d.before == nil {
 		return
-	}
-	extend := func(by time.Duration) {
-		if len(faults) > 0 {
-			last := faults[len(faults)-1]
-			now, _ := d.since(d.now())
-			last.Whole = max(last.Whole, now+by-d.settle)
-			d.windows.Tell(last)
-		}
-	}
-	waited := false
-	waiting := func() {
-		waited = true
-		extend(time.Hour)
 	}
 	var namespaces []string
 	err := inNamespace(ctx, d.options, d.options.Namespace, func(c *client.Client) error {
@@ -41,11 +25,8 @@ func (d *drillWatch) awaitSources(ctx context.Context, a *cli.App, faults []dril
 	})
 	for _, name := range namespaces {
 		if err == nil && (d.only == "" || name == d.only) {
-			err = inNamespace(ctx, d.options, name, func(c *client.Client) error { return view.AwaitSources(ctx, a, c, "", waiting) })
+			err = inNamespace(ctx, d.options, name, func(c *client.Client) error { return view.AwaitSources(ctx, a, c, "") })
 		}
-	}
-	if waited {
-		extend(0)
 	}
 	d.undelivered = ""
 	if err != nil {

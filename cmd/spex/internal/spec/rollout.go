@@ -111,7 +111,7 @@ func beginRollouts(ctx context.Context, a *cli.App, c *client.Client, files []st
 }
 
 func endRollout(ctx context.Context, a *cli.App, c *client.Client, name string, action spexv1.RolloutAction) error {
-	if err := view.AwaitSources(ctx, a, c, name, func() {}); err != nil {
+	if err := view.AwaitSources(ctx, a, c, name); err != nil {
 		return err
 	}
 	list, err := c.FindDeviations(ctx, &spexv1.ListDeviationsRequest{Spec: name, OnlyList: true, Limit: 1})

@@ -12,6 +12,8 @@ type OpenDeadline struct {
 	Rule string
 	// End is when it passes.
 	End time.Time
+	// Seq is the step that has opened the deadline of a rule, and 0 for a timeout.
+	Seq uint64
 }
 
 // OpenDeadlines returns what an instance still has time for.
@@ -21,7 +23,7 @@ func OpenDeadlines(in *spexv1.Instance) (open []OpenDeadline) {
 	}
 	for _, e := range in.GetExpected() {
 		if !e.GetOverdue() {
-			open = append(open, OpenDeadline{Rule: e.GetRule(), End: e.GetDeadline().AsTime()})
+			open = append(open, OpenDeadline{Rule: e.GetRule(), End: e.GetDeadline().AsTime(), Seq: e.GetSeq()})
 		}
 	}
 	return open

@@ -104,7 +104,7 @@ func (g Gates) List(ctx context.Context, a *cli.App, c *client.Client, req *spex
 	if !g.Any() {
 		return list(req)
 	}
-	if err := AwaitSources(ctx, a, c, req.GetSpec(), func() {}); err != nil {
+	if err := AwaitSources(ctx, a, c, req.GetSpec()); err != nil {
 		return nil, err
 	}
 	return awaitSettled(ctx, a, req, list, func(resp *spexv1.ListDeviationsResponse) bool {

@@ -29,18 +29,17 @@ type Finder interface {
 
 // AwaitSources returns when Spex has all steps that are now in the sources of a specification, or of the namespace if spec is empty.
 // It does not wait for a source that has stopped, or for a mapping that is far behind: the list of deviations names those.
-// It calls waiting before each pause.
-func AwaitSources(ctx context.Context, a *cli.App, c Finder, spec string, waiting func()) error {
-	return awaitSources(ctx, a, c, spec, "", waiting)
+func AwaitSources(ctx context.Context, a *cli.App, c Finder, spec string) error {
+	return awaitSources(ctx, a, c, spec, "")
 }
 
 // AwaitOutboxes is AwaitSources for the outboxes of the namespace alone. It suits a caller whose mappings have just ended.
 func AwaitOutboxes(ctx context.Context, a *cli.App, c Finder) error {
-	return awaitSources(ctx, a, c, "", settle.OutboxPrefix, func() {})
+	return awaitSources(ctx, a, c, "", settle.OutboxPrefix)
 }
 
 // awaitSources waits for the sources whose names have a prefix.
-func awaitSources(ctx context.Context, a *cli.App, c Finder, spec, prefix string, waiting func()) error {
+func awaitSources(ctx context.Context, a *cli.App, c Finder, spec, prefix string) error {
 	req := &spexv1.ListDeviationsRequest{Spec: spec, Ids: []string{triage.NoID}, OnlyList: true, Limit: 1, Settling: &spexv1.Settling{OnlyTime: true}}
 	var began *timestamppb.Timestamp
 	for waited := time.Duration(0); ; waited += sourcePause {
@@ -73,7 +72,6 @@ func awaitSources(ctx context.Context, a *cli.App, c Finder, spec, prefix string
 		case waited == noteAfter:
 			a.Notef("waiting for the steps in the source %q", behind)
 		}
-		waiting()
 		if err := signal.Sleep(ctx, sourcePause); err != nil {
 			return err
 		}

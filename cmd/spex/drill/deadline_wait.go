@@ -1,0 +1,166 @@
+package drill
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/spec"
+)
+
+// searchPause is the shortest time between two searches for open deadlines.
+const searchPause = 250 * time.Millisecond
+
+// deadlineResult is what a drill says about the deadlines and timeouts that are open at its end.
+type deadlineResult struct {
+	// waited is set if the drill has waited for some.
+	waited bool
+	// lines are for the report, at most two for each specification.
+	lines []string
+	// notJudged says why a fault may have lost something unnoticed; "" if everything that was open during a fault is met or missed.
+	notJudged string
+	// expired is why --expire-deadlines fails the drill, and failed why the search did not work.
+	expired, failed error
+}
+
+// awaitDeadlines waits until the deadlines and timeouts that were open during a fault are met or missed, since only they show what a fault
+// has lost. It does not wait for those that fall due after --patience, nor after ctx has ended.
+func (d *drillWatch) awaitDeadlines(ctx context.Context, a *cli.App, f *drillFlags, faults []drill.Fault) {
+	if d.before == nil || len(faults) == 0 && !f.expireDeadlines {
+		return
+	}
+	last := context.WithoutCancel(ctx)
+	list, err := readStanding(last, d.options, d.only)
+	if err != nil || list == nil {
+		list = d.before // gates reports the error if it lasts
+	}
+	now := func() time.Duration {
+		at, _ := d.since(d.now())
+		return at
+	}
+	search := &deadlineSearch{faults: faults, undone: now(), giveUp: now() + f.patience, expire: f.expireDeadlines, at: d.at, limits: d.limits}
+	if len(faults) > 0 {
+		search.undone = faults[len(faults)-1].End
+	}
+	wait := deadlineWait{
+		search: func() ([]openDeadlines, error) { return search.all(last, d.options, list.specs) },
+		now:    now, giveUp: search.giveUp, expire: search.expire, say: a.Notef,
+	}
+	d.deadlines = wait.run(ctx)
+}
+
+// deadlineWait repeats a search until it finds nothing to wait for. Its times are those of the drill.
+type deadlineWait struct {
+	search func() ([]openDeadlines, error)
+	now    func() time.Duration
+	giveUp time.Duration
+	expire bool
+	say    func(format string, args ...any)
+}
+
+func (w deadlineWait) run(ctx context.Context) deadlineResult {
+	announced := map[specName]bool{}
+	for {
+		began := w.now()
+		found, err := w.search()
+		var partial *client.PartialError
+		again := errors.As(err, &partial) && ctx.Err() == nil // a shard may be between two leaders
+		for _, open := range found {
+			if open.awaited.count == 0 || ctx.Err() != nil {
+				continue
+			}
+			if !announced[open.spec] {
+				w.announce(open)
+			}
+			again, announced[open.spec] = true, true
+		}
+		left := w.giveUp - w.now()
+		if !again || left <= 0 {
+			result := w.conclude(found)
+			result.waited, result.failed = len(announced) > 0, err
+			return result
+		}
+		pause := max(searchPause, w.now()-began) // a long search leaves the cluster alone for half of the time
+		_ = signal.Sleep(ctx, min(pause, left))
+	}
+}
+
+// announce says what the drill waits for.
+func (w deadlineWait) announce(open openDeadlines) {
+	last := open.awaited
+	what := fmt.Sprintf("the timeout of %q", last.instance)
+	if last.rule != "" {
+		what = fmt.Sprintf("the rule %q of %q", last.rule, last.instance)
+	}
+	w.say("drill: %s/%s: waiting for %s open during a fault. The last, %s, %s",
+		open.spec.namespace, open.spec.name, countDeadlines(last.count, " that was", " that were"), what, w.fallsDue(last))
+}
+
+// conclude describes what is still open.
+func (w deadlineWait) conclude(found []openDeadlines) (r deadlineResult) {
+	var inFault deadlineCount
+	var reasons []string
+	for _, open := range found {
+		name := open.spec.namespace + "/" + open.spec.name
+		if open.expired.count > 0 {
+			missed := fmt.Sprintf("%s: %s still open, for example of %q", name, cli.Plural(open.expired.count, "deadline"), open.expired.instance)
+			r.lines = append(r.lines, "COUNTED AS MISSED: "+missed)
+			r.expired = cli.AnswerNo("%s", missed)
+		}
+		if open.cutShort {
+			reasons = append(reasons, fmt.Sprintf("only %d instances of %s were searched for open deadlines", open.searched, name))
+		}
+		if open.cutShort && w.expire {
+			short := fmt.Errorf("--expire-deadlines searches only %d instances of %s: run the drill in a new namespace", open.searched, name)
+			r.expired = cmp.Or(r.expired, short)
+		}
+		if open.cutShort || open.inFault.count+open.others.count > 0 {
+			r.lines = append(r.lines, termtext.Visible("NOT JUDGED: "+name+": "+w.describe(open)))
+		}
+		inFault.add(open.inFault)
+	}
+	if inFault.count > 0 {
+		still := countDeadlines(inFault.count, " that was open during a fault is", " that were open during a fault are")
+		reasons = append(reasons, fmt.Sprintf("%s still open, and the last %s", still, w.fallsDue(inFault)))
+	}
+	r.notJudged = strings.Join(reasons, "; ")
+	return r
+}
+
+// describe says what is open in one specification.
+func (w deadlineWait) describe(open openDeadlines) string {
+	text := countDeadlines(open.inFault.count+open.others.count, " is", " are") + " still open"
+	if open.cutShort {
+		text += fmt.Sprintf(" in the %d instances with the latest steps; the others were not searched", open.searched)
+	}
+	if open.inFault.count == 0 {
+		return text + ". None was open during a fault"
+	}
+	const format = "%s. Open during a fault: %d. The last of these, of %q, %s. A longer --patience waits for it"
+	return fmt.Sprintf(format, text, open.inFault.count, open.inFault.instance, w.fallsDue(open.inFault))
+}
+
+// fallsDue says when the last of some deadlines falls due.
+func (w deadlineWait) fallsDue(c deadlineCount) string {
+	left := c.lastDue - w.now()
+	if left <= 0 {
+		return "is due, but not decided yet"
+	}
+	return "falls due in " + spec.FormatDuration(left.Truncate(time.Second)+time.Second)
+}
+
+// countDeadlines returns a number of deadlines or timeouts, with the words that follow for one of them or for several.
+func countDeadlines(n int, one, several string) string {
+	if n == 1 {
+		return "1 deadline or timeout" + one
+	}
+	return fmt.Sprintf("%d deadlines or timeouts%s", n, several)
+}
