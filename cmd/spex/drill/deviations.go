@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"time"
 
@@ -248,6 +249,13 @@ type gates struct {
 	possible int
 	// lost has the lost commits of the drill, or is nil if they could not be read. They too fail only --fail-on-unchecked.
 	lost *view.LostListJSON
+}
+
+// writeNotJudged writes the last line of a report, if a fault may have lost something unnoticed.
+func (g gates) writeNotJudged(w io.Writer) {
+	if g.notJudged != "" {
+		cli.Printf(w, "NOT EVERYTHING WAS JUDGED: %s.\n", g.notJudged)
+	}
 }
 
 // gates adds to the result what was checked, and decides both gates.

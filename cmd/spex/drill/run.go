@@ -129,9 +129,7 @@ func writeResult(w io.Writer, r *drill.Report, g gates) {
 	if g.dead != nil {
 		cli.Printf(w, "YOUR SERVICES HAVE NOT PASSED: %v.\n", g.dead)
 	}
-	if g.notJudged != "" {
-		cli.Printf(w, "NOT ALL OF YOUR INSTANCES WERE JUDGED: %s.\n", g.notJudged)
-	}
+	g.writeNotJudged(w)
 }
 
 // cleanUp deletes what the drill has created, also after an interrupt.

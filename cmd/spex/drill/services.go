@@ -116,9 +116,7 @@ func writeServiceResult(w io.Writer, r *drill.Report, g gates, result error) {
 	if g.lost != nil && len(lostLines(g.lost)) > 0 {
 		cli.Println(w, "This result leaves out the LOST COMMITS above: add --fail-on-unchecked.")
 	}
-	if g.notJudged != "" {
-		cli.Printf(w, "NOT EVERYTHING WAS JUDGED: %s.\n", g.notJudged)
-	}
+	g.writeNotJudged(w)
 }
 
 // serviceDrill breaks services, one after the other, and notes after which faults no step was checked.
