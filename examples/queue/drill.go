@@ -22,11 +22,11 @@ var specification []byte
 func runDrill(ctx context.Context, args []string) error {
 	ctx, cancel := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer cancel()
-	s, err := newStage()
-	if err != nil {
+	s := &stage{}
+	defer s.close()
+	if err := s.open(); err != nil {
 		return err
 	}
-	defer s.close()
 
 	if err := os.WriteFile("job.yaml", specification, 0o600); err != nil {
 		return err
@@ -82,7 +82,8 @@ func startRedis(ctx context.Context, s *stage, file string, args ...string) (por
 		return "", err
 	}
 	port = fmt.Sprint(free.Addr().(*net.TCPAddr).Port)
-	if err := errors.Join(free.Close(), os.WriteFile(file, []byte(free.Addr().String()), 0o600)); err != nil {
+	_ = free.Close()
+	if err := os.WriteFile(file, []byte(free.Addr().String()), 0o600); err != nil {
 		return "", err
 	}
 	args = append(args, "--bind", "127.0.0.1", "--port", port, "--save", "", "--dbfilename", port+".rdb", "--repl-diskless-sync-delay", "0")

@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -51,9 +50,10 @@ func demote(ctx context.Context) error {
 // promote ends a failover: the two servers swap their names.
 func promote(ctx context.Context) error {
 	fmt.Println("promoted")
-	err := errors.Join(os.Rename(primaryFile, "former"), os.Rename(replicaFile, primaryFile), os.Rename("former", replicaFile))
-	if err != nil {
-		return err
+	for _, move := range [][2]string{{primaryFile, "former"}, {replicaFile, primaryFile}, {"former", replicaFile}} {
+		if err := os.Rename(move[0], move[1]); err != nil {
+			return err
+		}
 	}
 	return awaitReplica(ctx)
 }

@@ -53,7 +53,8 @@ func (s service) work(ctx context.Context) error {
 		return err
 	}
 	// Two workers can hold one job. Only the worker that has certainly removed it reports that.
-	if removed, err := s.queue.ack(ctx, job); err != nil || !removed {
+	removed, err := s.queue.ack(ctx, job)
+	if err != nil || !removed {
 		return err
 	}
 	fmt.Println("acked", job)

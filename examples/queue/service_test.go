@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -25,7 +26,8 @@ type oneJobQueue struct {
 
 func once(hook *func() error) error {
 	f := *hook
-	if *hook = nil; f == nil {
+	*hook = nil
+	if f == nil {
 		return nil
 	}
 	return f()
@@ -151,5 +153,12 @@ func TestOnlyLostAndDoubledJobsAreAccused(t *testing.T) {
 				t.Errorf("the job is not wholly checked: %v", job)
 			}
 		})
+	}
+}
+
+func TestTheManualShowsTheSpecification(t *testing.T) {
+	page, err := os.ReadFile("../../docs/drill.md")
+	if err != nil || !strings.Contains(string(page), string(specification)) {
+		t.Errorf("docs/drill.md lacks the text of job.yaml: %v", err)
 	}
 }

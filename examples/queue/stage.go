@@ -5,7 +5,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -26,28 +25,31 @@ type stage struct {
 	running []func()
 }
 
-// newStage also makes the temporary directory the current one.
-func newStage() (*stage, error) {
+// open makes the directory and the log, and changes to that directory. Call close afterwards, also after an error.
+func (s *stage) open() error {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	s := &stage{}
-	if s.dir, err = os.MkdirTemp("", "spex-queue-"); err != nil {
-		return nil, err
+	s.dir, err = os.MkdirTemp("", "spex-queue-")
+	if err != nil {
+		return err
 	}
 	log, err := filepath.Abs(cmp.Or(os.Getenv("QUEUE_LOG"), filepath.Join(s.dir, "log")))
-	if err == nil {
-		s.log, err = os.OpenFile(log, os.O_CREATE|os.O_TRUNC|os.O_WRONLY|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
 	}
-	if err := errors.Join(err, os.Symlink(self, filepath.Join(s.dir, "queue")), os.Chdir(s.dir)); err != nil {
-		s.close()
-		return nil, err
+	s.log, err = os.OpenFile(log, os.O_CREATE|os.O_TRUNC|os.O_WRONLY|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
 	}
 	s.env = append(os.Environ(), "QUEUE_LOG="+log)
 	// The user's settings for another Spex do not fit the temporary one.
 	s.env = append(s.env, "SPEX_CA=", "SPEX_CERT=", "SPEX_KEY=", "SPEX_SERVER_NAME=", "SPEX_TOKEN=", "SPEX_TOKEN_FILE=", "SPEX_NAMESPACE=")
-	return s, nil
+	if err := os.Symlink(self, filepath.Join(s.dir, "queue")); err != nil {
+		return err
+	}
+	return os.Chdir(s.dir)
 }
 
 // command returns a command that is interrupted when ctx ends. Ctrl-C does not reach it, so that the processes end in order.

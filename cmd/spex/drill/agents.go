@@ -61,7 +61,7 @@ func newAgents(ctx context.Context, a *cli.App, f *drillFlags, nodes []string) (
 		b.services = append(b.services, name)
 		process := "process " + answer.Process
 		if !answer.Sees {
-			process = "its agent knows no process, so Spex cannot verify its faults"
+			process = "no process is known, and Spex cannot verify its faults"
 		}
 		a.Notef("drill: %s is no node of the cluster, so the drill breaks it as a service of yours: %s", name, process)
 	}
