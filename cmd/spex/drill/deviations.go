@@ -93,9 +93,9 @@ func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []str
 	if err != nil {
 		return nil, err
 	}
-	status, _ := c.Status(ctx, false) // without it, the first report shows the cluster's clock
-	if status.GetTime() != nil {
-		d.clock.observe(status.GetTime().AsTime(), d.now())
+	version, _ := c.Version(ctx) // without it, the first report shows the cluster's clock
+	if version.GetTime() != nil {
+		d.clock.observe(version.GetTime().AsTime(), d.now())
 	}
 	began := make(chan struct{})
 	opts := client.WatchOptions{
