@@ -63,7 +63,8 @@ func runDrill(ctx context.Context, args []string) error {
 	}
 	drill := []string{"drill", "--no-load", "--faults", "kill", "--fail-on-deviation", "--fail-on-unchecked"}
 	for _, agent := range agents {
-		url, err := s.start(ctx, `ready on (\S+) for`, "spex", append([]string{"drill", "agent", "--listen", "127.0.0.1:0"}, agent[1:]...)...)
+		command := append([]string{"drill", "agent", "--listen", "127.0.0.1:0"}, agent[1:]...)
+		url, err := s.start(ctx, `ready on (\S+) for`, "spex", command...)
 		if err != nil {
 			return err
 		}

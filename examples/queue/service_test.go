@@ -146,7 +146,8 @@ func TestOnlyLostAndDoubledJobsAreAccused(t *testing.T) {
 			if waits := len(job.GetExpected()) > 0; waits != c.waits {
 				t.Errorf("the open deadlines are %v, want one: %t", job.GetExpected(), c.waits)
 			}
-			if slices.Contains(job.GetBrokenRules(), "not-doubled") != c.doubled || (job.GetConformance() != client.ConformanceOK) != c.doubled {
+			broken := slices.Contains(job.GetBrokenRules(), "not-doubled")
+			if broken != c.doubled || (job.GetConformance() != client.ConformanceOK) != c.doubled {
 				t.Errorf("the job is %v, want it doubled: %t", job, c.doubled)
 			}
 			if len(job.GetPossibleDeviations())+len(job.GetUncheckedRules()) > 0 {

@@ -89,7 +89,7 @@ func TestDrillDoesNotWaitForDays(t *testing.T) {
 	r := s.startSpex(args...).wait()
 	lines := strings.Split(strings.TrimSpace(r.stdout), "\n")
 	says := strings.HasPrefix(lines[len(lines)-1], "NOT EVERYTHING WAS JUDGED: 1 deadline or timeout")
-	if r.code != 0 || !says || strings.Contains(r.stderr, "open during a fault") {
+	if r.code != 0 || !says || strings.Contains(r.stderr, "that a fault may affect") {
 		t.Errorf("exit status %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
 	r = s.startSpex(append(slices.Clone(args), "--expire-deadlines")...).wait()
@@ -104,5 +104,32 @@ func TestDrillFailsWithTheCommandOfItsAgent(t *testing.T) {
 	r := s.startSpex(append(args, "--no-load", "--count", "1")...).wait()
 	if r.code != 3 || !strings.Contains(r.stdout, "no such database") {
 		t.Errorf("exit status %d\n%s%s", r.code, r.stdout, r.stderr)
+	}
+}
+
+// A drill waits for late steps because of a deviation that is known. Meanwhile another one comes.
+func TestDrillCountsWhatComesWhileItEnds(t *testing.T) {
+	t.Parallel()
+	const finishesTwice = `"$SPEX" instance transition old finish; true`
+	s, args := startCommandAgent(t, "", finishesTwice)
+	s.spex("instance", "init", "job", "new")
+	s.spex("instance", "init", "job", "old")
+	s.spex("instance", "transition", "old", "finish")
+	s.startSpex("instance", "transition", "old", "finish").wait()
+	known := decode[[]struct{ ID string }](t, s.spex("deviations", "-o", "json"))
+	s.spex("deviations", "mark", "known", known[0].ID, "--owner", "jobs", "--note", "noise")
+
+	log := filepath.Join(s.dir, "drill.log")
+	shell := []string{"-c", `exec "$@" 2>"$LOG"`, "sh", binary}
+	env := []string{"LOG=" + log, "SPEX_ADDR=" + s.nodes[0].client}
+	drill := startCommand(t, "/bin/sh", env, slices.Concat(shell, args, []string{"--no-load", "--count", "1"})...)
+	waitUntil(t, "the wait for late steps", time.Minute, func() bool {
+		said, _ := os.ReadFile(log)
+		return strings.Contains(string(said), "waiting for late steps")
+	})
+	s.startSpex("instance", "transition", "new", "vanish").wait()
+	r := drill.wait()
+	if r.code != 1 || !strings.Contains(r.stdout, "NOT PASSED: your instances had 1 deviation") {
+		t.Errorf("exit status %d\n%s", r.code, r.stdout)
 	}
 }

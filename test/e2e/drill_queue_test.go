@@ -184,7 +184,7 @@ func TestQueueExampleFailovers(t *testing.T) {
 		if job.lost() {
 			lost++
 			if primary := job.enqueued[0]; primary >= len(failovers) || !slices.Equal(asLost[id], failovers[primary:primary+1]) {
-				t.Errorf("%s was lost by primary %d, and is listed under the faults %v; the failovers are %v", id, primary, asLost[id], failovers)
+				t.Errorf("%s was lost by primary %d, is under the faults %v, and the failovers are %v", id, primary, asLost[id], failovers)
 			}
 			delete(asLost, id)
 		}

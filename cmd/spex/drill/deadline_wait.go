@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/spexio/spex/client"
@@ -25,70 +25,69 @@ type deadlineResult struct {
 	waited bool
 	// lines are for the report, at most two for each specification.
 	lines []string
-	// notJudged says why a fault may have lost something unnoticed; "" if everything that was open during a fault is met or missed.
-	notJudged string
+	// notJudged has the reasons why a fault may have lost something unnoticed.
+	notJudged []string
 	// expired is why --expire-deadlines fails the drill, and failed why the search did not work.
 	expired, failed error
 }
 
-// awaitDeadlines waits until the deadlines and timeouts that were open during a fault are met or missed, since only they show what a fault
-// has lost. It does not wait for those that fall due after --patience, nor after ctx has ended.
-func (d *drillWatch) awaitDeadlines(ctx context.Context, a *cli.App, f *drillFlags, faults []drill.Fault) {
+// newDeadlineWait returns the wait for the deadlines and timeouts that were open during a fault: only they show what a fault has lost.
+// It returns nil if there is nothing to search. A drill that is only about Spex searches, but does not wait.
+func (d *drillWatch) newDeadlineWait(ctx context.Context, a *cli.App, f *drillFlags, faults []drill.Fault) *deadlineWait {
 	if d.before == nil || len(faults) == 0 && !f.expireDeadlines {
-		return
+		return nil
 	}
-	last := context.WithoutCancel(ctx)
-	list, err := readStanding(last, d.options, d.only)
+	list, err := readStanding(ctx, d.options, d.only)
 	if err != nil || list == nil {
 		list = d.before // gates reports the error if it lasts
 	}
-	now := func() time.Duration {
-		at, _ := d.since(d.now())
-		return at
+	began := d.elapsed()
+	search := &deadlineSearch{
+		faults: faults, undone: began, began: began, giveUp: began, expire: f.expireDeadlines, at: d.at, limits: d.limits,
 	}
-	search := &deadlineSearch{faults: faults, undone: now(), giveUp: now() + f.patience, expire: f.expireDeadlines, at: d.at, limits: d.limits}
 	if len(faults) > 0 {
 		search.undone = faults[len(faults)-1].End
 	}
-	wait := deadlineWait{
-		search: func() ([]openDeadlines, error) { return search.all(last, d.options, list.specs) },
-		now:    now, giveUp: search.giveUp, expire: search.expire, say: a.Notef,
+	if len(faults) > 0 && f.isAboutInstances(faults) {
+		search.giveUp += f.patience
 	}
-	d.deadlines = wait.run(ctx)
+	return &deadlineWait{
+		search: func() ([]openDeadlines, error) { return search.all(ctx, d.options, list.specs) },
+		now:    d.elapsed, began: began, giveUp: search.giveUp, expire: search.expire, say: a.Notef,
+	}
 }
 
 // deadlineWait repeats a search until it finds nothing to wait for. Its times are those of the drill.
 type deadlineWait struct {
 	search func() ([]openDeadlines, error)
 	now    func() time.Duration
-	giveUp time.Duration
-	expire bool
-	say    func(format string, args ...any)
+	// began and giveUp are when the wait begins, and when it ends at the latest. They are equal if the drill does not wait.
+	began, giveUp time.Duration
+	expire        bool
+	say           func(format string, args ...any)
 }
 
+// run ends at the time giveUp at the latest, or when ctx ends.
 func (w deadlineWait) run(ctx context.Context) deadlineResult {
 	announced := map[specName]bool{}
 	for {
-		began := w.now()
+		searched := w.now()
 		found, err := w.search()
-		var partial *client.PartialError
-		again := errors.As(err, &partial) && ctx.Err() == nil // a shard may be between two leaders
-		for _, open := range found {
-			if open.awaited.count == 0 || ctx.Err() != nil {
-				continue
-			}
-			if !announced[open.spec] {
-				w.announce(open)
-			}
-			again, announced[open.spec] = true, true
-		}
+		var partial *client.PartialError // a shard may be between two leaders
+		again := errors.As(err, &partial) || slices.ContainsFunc(found, func(open openDeadlines) bool { return open.awaited.count > 0 })
 		left := w.giveUp - w.now()
-		if !again || left <= 0 {
+		if !again || left <= 0 || ctx.Err() != nil {
 			result := w.conclude(found)
 			result.waited, result.failed = len(announced) > 0, err
 			return result
 		}
-		pause := max(searchPause, w.now()-began) // a long search leaves the cluster alone for half of the time
+		for _, open := range found {
+			if open.awaited.count > 0 && !announced[open.spec] {
+				w.announce(open)
+				announced[open.spec] = true
+			}
+		}
+		pause := max(searchPause, w.now()-searched) // a long search leaves the cluster alone for half of the time
 		_ = signal.Sleep(ctx, min(pause, left))
 	}
 }
@@ -100,23 +99,23 @@ func (w deadlineWait) announce(open openDeadlines) {
 	if last.rule != "" {
 		what = fmt.Sprintf("the rule %q of %q", last.rule, last.instance)
 	}
-	w.say("drill: %s/%s: waiting for %s open during a fault. The last, %s, %s",
-		open.spec.namespace, open.spec.name, countDeadlines(last.count, " that was", " that were"), what, w.fallsDue(last))
+	w.say("drill: %s/%s: waiting for %s that a fault may affect. The last, %s, %s",
+		open.spec.namespace, open.spec.name, countDeadlines(last.count, "", ""), what, w.fallsDue(last))
 }
 
 // conclude describes what is still open.
 func (w deadlineWait) conclude(found []openDeadlines) (r deadlineResult) {
 	var inFault deadlineCount
-	var reasons []string
 	for _, open := range found {
 		name := open.spec.namespace + "/" + open.spec.name
 		if open.expired.count > 0 {
-			missed := fmt.Sprintf("%s: %s still open, for example of %q", name, cli.Plural(open.expired.count, "deadline"), open.expired.instance)
+			count := cli.Plural(open.expired.count, "deadline")
+			missed := fmt.Sprintf("%s: %s still open, for example of %q", name, count, open.expired.instance)
 			r.lines = append(r.lines, "COUNTED AS MISSED: "+missed)
 			r.expired = cli.AnswerNo("%s", missed)
 		}
 		if open.cutShort {
-			reasons = append(reasons, fmt.Sprintf("only %d instances of %s were searched for open deadlines", open.searched, name))
+			r.notJudged = append(r.notJudged, fmt.Sprintf("only %d instances of %s were searched for open deadlines", open.searched, name))
 		}
 		if open.cutShort && w.expire {
 			short := fmt.Errorf("--expire-deadlines searches only %d instances of %s: run the drill in a new namespace", open.searched, name)
@@ -129,9 +128,8 @@ func (w deadlineWait) conclude(found []openDeadlines) (r deadlineResult) {
 	}
 	if inFault.count > 0 {
 		still := countDeadlines(inFault.count, " that was open during a fault is", " that were open during a fault are")
-		reasons = append(reasons, fmt.Sprintf("%s still open, and the last %s", still, w.fallsDue(inFault)))
+		r.notJudged = append(r.notJudged, fmt.Sprintf("%s still open, and the last %s", still, w.fallsDue(inFault)))
 	}
-	r.notJudged = strings.Join(reasons, "; ")
 	return r
 }
 
@@ -144,8 +142,12 @@ func (w deadlineWait) describe(open openDeadlines) string {
 	if open.inFault.count == 0 {
 		return text + ". None was open during a fault"
 	}
-	const format = "%s. Open during a fault: %d. The last of these, of %q, %s. A longer --patience waits for it"
-	return fmt.Sprintf(format, text, open.inFault.count, open.inFault.instance, w.fallsDue(open.inFault))
+	last := open.inFault
+	text += fmt.Sprintf(". Open during a fault: %d. The last of these, of %q, %s", last.count, last.instance, w.fallsDue(last))
+	if w.began < w.giveUp && w.giveUp < last.lastDue {
+		text += ". To judge it, give a longer --patience"
+	}
+	return text
 }
 
 // fallsDue says when the last of some deadlines falls due.

@@ -18,7 +18,7 @@ func TestTheWaitForDeadlines(t *testing.T) {
 	soon := deadlineCount{count: 2, lastDue: 20 * time.Second, instance: "o-1", rule: "ships"}
 	lost := openDeadlines{inFault: soon, awaited: soon}
 	late := openDeadlines{inFault: deadlineCount{count: 1, lastDue: 48*time.Hour - time.Second}}
-	const announcement = `shop/order: waiting for 2 deadlines or timeouts that were open during a fault. The last, the rule "ships" of "o-1"`
+	const announcement = `shop/order: waiting for 2 deadlines or timeouts that a fault may affect. The last, the rule "ships" of "o-1"`
 	for name, c := range map[string]struct {
 		// The search has this result until the time gone.
 		open                    openDeadlines
@@ -66,6 +66,7 @@ func TestTheWaitForDeadlines(t *testing.T) {
 			if c.announces != (len(said) == 1 && strings.Contains(said[0], announcement)) {
 				t.Errorf("%s: it has said %q", name, said)
 			}
+			d.notJudged = d.deadlines.notJudged
 			g := d.decide(d.result(&drill.Report{}), nil)
 			if (g.notJudged == "") != (c.notJudged == "") || !strings.Contains(g.notJudged, c.notJudged) {
 				t.Errorf("%s: not judged is %q, want %q", name, g.notJudged, c.notJudged)

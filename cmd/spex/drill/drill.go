@@ -204,6 +204,11 @@ func (f *drillFlags) check() error {
 	return nil
 }
 
+// isAboutInstances reports whether the user asks what the faults have done to their instances, and not only to Spex.
+func (f *drillFlags) isAboutInstances(faults []drill.Fault) bool {
+	return f.failOnDeviation || f.failOnUnchecked || slices.ContainsFunc(faults, func(one drill.Fault) bool { return one.Service })
+}
+
 // schedule returns the schedule of faults that the flags ask for. The function tell is called when a fault
 // begins and when it has ended.
 func (f *drillFlags) schedule(tell func(drill.Fault)) drill.Schedule {

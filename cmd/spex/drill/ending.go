@@ -8,8 +8,44 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/text/termtext"
 )
+
+// awaitEnd waits, after the last fault, for what may still show or withdraw a deviation: sources, deadlines and late steps. The end of ctx
+// ends only the waits for the last two.
+func (d *drillWatch) awaitEnd(ctx context.Context, a *cli.App, f *drillFlags, faults []drill.Fault) {
+	last := context.WithoutCancel(ctx)
+	d.awaitSources(last, a)
+	wait := d.newDeadlineWait(last, a, f, faults)
+	awaitDeadlines := func(busy bool) {
+		if wait != nil {
+			d.deadlines = wait.run(ctx)
+		}
+		if busy || d.deadlines.waited {
+			_ = signal.Sleep(last, drillHeartbeat) // the reports about the last steps and deadlines are still on their way
+		}
+	}
+	awaitDeadlines(f.noLoad) // with load, the drill has spent that time on reading its own instances
+	unsettled := 0
+	if d.awaitSettled(ctx, a) {
+		// The late steps may also have opened deadlines, and brought findings. These get one more round, and no further:
+		// under traffic, the rounds might never end.
+		awaitDeadlines(false)
+		if ctx.Err() == nil && d.countLater(last) > 0 {
+			d.young.reopen()
+			d.awaitSettled(ctx, a)
+		}
+		unsettled = d.countLater(last)
+	}
+	if !f.isAboutInstances(faults) {
+		return
+	}
+	d.notJudged = d.deadlines.notJudged
+	if unsettled > 0 {
+		d.notJudged = append(d.notJudged, cli.Plural(unsettled, "finding")+" came as the drill ended: see 'spex deviations'")
+	}
+}
 
 // checkServices asks the agents whether their services still run: one that came back after a fault may have ended since. It adds a line to
 // the result for each that does not. The error is the answer "no" only if an agent has said so.

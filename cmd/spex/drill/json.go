@@ -33,7 +33,7 @@ type ReportJSON struct {
 
 	Lost *view.LostListJSON `json:"lost_commits"` // what the databases of outboxes have lost during the drill; null if not watched
 
-	NotJudged *string `json:"deadlines_not_judged"` // why a fault may have lost something unnoticed, such as a deadline after `--patience`
+	NotJudged *string `json:"not_judged"` // why a fault may have done harm unnoticed, such as a deadline after `--patience`
 }
 
 type drillCountsJSON struct {
@@ -135,7 +135,9 @@ func drillFound(r *drill.Report, f drill.Found, under int) *drillFoundJSON {
 		}
 		return out
 	}
-	possible := cli.MapSlice(f.Possible, func(p drill.Possible) drillPossibleJSON { return drillPossibleJSON{convert(p.First), p.Instances} })
+	possible := cli.MapSlice(f.Possible, func(p drill.Possible) drillPossibleJSON {
+		return drillPossibleJSON{convert(p.First), p.Instances}
+	})
 	return &drillFoundJSON{f.Count, cli.MapSlice(f.First, convert), possible}
 }
 

@@ -20,8 +20,8 @@ const minSearched = 10_000
 // deadlineSearch finds the deadlines and timeouts that are neither met nor missed, after the last fault. Its times are those of the drill.
 type deadlineSearch struct {
 	faults []drill.Fault
-	// undone is when the last fault was undone, and giveUp when the drill stops waiting.
-	undone, giveUp time.Duration
+	// undone is when the last fault was undone. began and giveUp are when the drill begins to wait, and when it stops at the latest.
+	undone, began, giveUp time.Duration
 	// expire is --expire-deadlines.
 	expire bool
 	// at converts a time of the cluster.
@@ -50,7 +50,8 @@ type openDeadlines struct {
 	spec specName
 	// Each is in one of these three: expired if --expire-deadlines counts it as missed, else inFault if it was open during a fault.
 	expired, inFault, others deadlineCount
-	// awaited are those that were open during a fault, and fall due before the drill gives up.
+	// awaited are those that fall due before the drill gives up, and were open during a fault. Those that an instance from before
+	// the last fault's end has opened since are awaited too, as when a restarted worker takes a job, unless the wait had begun.
 	awaited deadlineCount
 	// searched is the number of instances. cutShort is set if further ones may have had a deadline during a fault.
 	searched int
@@ -139,7 +140,8 @@ func (s *deadlineSearch) add(open *openDeadlines, in *spexv1.Instance, deadline 
 	}
 	inFault := slices.ContainsFunc(s.faults, wait.Spans)
 	one := deadlineCount{count: 1, lastDue: due, instance: in.GetId(), rule: deadline.Rule}
-	if inFault && due <= s.giveUp {
+	follows := created < s.undone && s.undone <= due && wait.Begin <= s.began
+	if (inFault || follows) && due <= s.giveUp {
 		open.awaited.add(one)
 	}
 	switch {

@@ -12,7 +12,6 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/drill"
-	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // runDrill runs the whole drill. It writes the report even after an interrupt.
@@ -71,13 +70,6 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 		return err
 	}
 	evidence = true
-	if watch != nil {
-		watch.awaitSources(context.WithoutCancel(ctx), a)
-		watch.awaitDeadlines(ctx, a, f, faults)
-		if watch.deadlines.waited {
-			_ = signal.Sleep(context.WithoutCancel(ctx), drillHeartbeat) // the report about the last deadline is still on its way
-		}
-	}
 	a.Notef("drill: reading %s", cli.Plural(h.Counts().Instances, "instance"))
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), f.patience)
 	defer cancel()
@@ -101,7 +93,7 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	}
 	var gates gates
 	if watch != nil {
-		watch.awaitSettled(ctx, a)
+		watch.awaitEnd(ctx, a, f, faults)
 		report.Deviations = watch.result(report)
 		gates = watch.gates(last, report.Deviations)
 		gates.dead = checkServices(context.WithoutCancel(ctx), breaker, report.Deviations)

@@ -81,11 +81,8 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 	for _, fault := range d.faults {
 		report.Outages = append(report.Outages, drill.Outage{Fault: fault})
 	}
-	watch.awaitSources(last, a)
-	watch.awaitDeadlines(ctx, a, f, d.faults)
+	watch.awaitEnd(ctx, a, f, d.faults)
 	report.Duration = d.now()
-	_ = signal.Sleep(last, drillHeartbeat) // the reports about the last steps are still on their way
-	watch.awaitSettled(ctx, a)
 	report.Deviations = watch.result(report)
 	g := watch.gates(last, report.Deviations)
 	g.dead = checkServices(context.WithoutCancel(ctx), breaker, report.Deviations)
@@ -105,10 +102,13 @@ func writeServiceResult(w io.Writer, r *drill.Report, g gates, result error) {
 	if len(unverified) > 0 {
 		passed += fmt.Sprintf(" Spex has not verified %d of %s.", len(unverified), cli.Plural(len(r.Outages), "fault"))
 	}
-	if g.notJudged == "" {
-		cli.Printf(w, "PASSED: %s\n", passed)
-	} else {
+	switch {
+	case g.notJudged != "":
 		cli.Printf(w, "So far, %s\n", passed)
+	case g.open:
+		cli.Printf(w, "PASSED: %s What began to wait after the last fault is not judged.\n", passed)
+	default:
+		cli.Printf(w, "PASSED: %s\n", passed)
 	}
 	if g.possible > 0 {
 		cli.Printf(w, "This result leaves out %s: see above, and add --fail-on-unchecked.\n", cli.Plural(g.possible, "possible deviation"))

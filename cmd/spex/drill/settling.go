@@ -2,11 +2,14 @@ package drill
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
@@ -17,7 +20,7 @@ import (
 type youngFindings struct {
 	mu    sync.Mutex // guards the fields below
 	queue settle.Queue
-	// ended is set when the drill waits for the findings before a number. Later findings are not of the drill.
+	// ended is set when the drill waits for the findings before a number. It counts no later ones, unless it reopens the queue.
 	ended  bool
 	before uint64
 }
@@ -46,13 +49,34 @@ func (y *youngFindings) end() map[specName]time.Time {
 	return last
 }
 
+// later returns the reports of the findings that have come since end.
+func (y *youngFindings) later() (list []*spexv1.Report) {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	for h := range y.queue.All() {
+		if h.Number >= y.before {
+			list = append(list, h.Report)
+		}
+	}
+	return list
+}
+
+// reopen undoes end.
+func (y *youngFindings) reopen() {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	y.ended = false
+}
+
 // awaitSettled returns when the findings of the drill have settled or are withdrawn, after settle.Longest at most, or when ctx ends.
-func (d *drillWatch) awaitSettled(ctx context.Context, a *cli.App) {
+// It reports whether there were any.
+func (d *drillWatch) awaitSettled(ctx context.Context, a *cli.App) bool {
+	if len(d.young.end()) == 0 {
+		return false
+	}
+	a.Notef("drill: waiting for late steps that may withdraw findings")
 	ctx, cancel := context.WithTimeout(ctx, settle.Longest)
 	defer cancel()
-	if len(d.young.end()) > 0 {
-		a.Notef("drill: waiting for late steps that may withdraw findings")
-	}
 	for waiting := d.young.end(); len(waiting) > 0; waiting = d.young.end() {
 		settled := true
 		for key, last := range waiting {
@@ -60,9 +84,26 @@ func (d *drillWatch) awaitSettled(ctx context.Context, a *cli.App) {
 		}
 		// The pause also lets the last withdrawals arrive.
 		if signal.Sleep(ctx, drillHeartbeat) != nil || settled {
-			return
+			break
 		}
 	}
+	return true
+}
+
+// countLater counts the findings that have come since awaitSettled began, and may fail the gate.
+func (d *drillWatch) countLater(ctx context.Context) int {
+	later := d.young.later()
+	if len(later) == 0 {
+		return 0
+	}
+	list, err := readStanding(ctx, d.options, d.only)
+	if err != nil || list == nil {
+		return len(later)
+	}
+	return len(slices.DeleteFunc(later, func(r *spexv1.Report) bool {
+		kind := view.KindName(r.GetKind())
+		return list.excuses(drill.Deviation{Namespace: r.GetNamespace(), Spec: r.GetSpec(), ID: r.GetDeviationId(), Kind: kind})
+	}))
 }
 
 // settledUntil returns the time up to which the findings of a specification have settled, or the zero time if a shard does not say.
