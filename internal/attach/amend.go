@@ -142,7 +142,7 @@ func (a *Amendment) replay(ctx context.Context, r *Result) (map[string]*discover
 		return nil, err
 	}
 	names := a.amended.parsed.Specs()
-	all := discover.NewDiscoveries(a.tried.parsed, names, true)
+	all := newDiscoveries(a.tried.parsed, names...)
 	seen, preparers := map[string]*discover.Discovery{}, map[string]*Spec{}
 	for i, name := range names {
 		seen[name] = all[i]

@@ -36,7 +36,7 @@ func (a *Amendment) describe(r *Result, all []*specAmendment) {
 		if s.judged.Flagged*draft.HeldOut.Instances > draft.HeldOut.Flagged*s.judged.Instances { // the earlier rules have seen none of them
 			draft.HeldOut = s.judged
 		}
-		fresh.Draft = &draft
+		fresh.setDraft(&draft)
 		s.describeGuard(fresh)
 		for i, answer := range r.Answers {
 			if answer.Of == fresh.Guard || answer.Of == nil && fresh == r.Specs[0] {
@@ -52,9 +52,6 @@ func (s *specAmendment) describeGuard(amended *Spec) {
 	g := amended.Guard
 	g.Untimed = slices.DeleteFunc(g.Untimed, func(u guess.Untimed) bool { return amended.Spec.Timeouts[u.State] > 0 })
 	g.BrieflyTimed = slices.DeleteFunc(g.BrieflyTimed, func(state string) bool { return amended.Spec.Timeouts[state] != s.draft.Spec.Timeouts[state] })
-	g.Limits = slices.DeleteFunc(g.Limits, func(text string) bool {
-		return !slices.ContainsFunc(amended.Rules, func(r mine.Rule) bool { return r.Says == text })
-	})
 	if states := s.amended.List(amend.StepPath(s.amended.ownPlace(g.Name)).To("forget_in")); states != nil {
 		g.DeletedIn = states
 	}
@@ -83,7 +80,9 @@ func (s *specAmendment) timeouts() (list []mine.Rule) {
 			list = append(list, s.draft.Timeouts[i])
 		} else if limit > 0 {
 			says := fmt.Sprintf("A row of %s leaves %s within %s.", s.amended.ownStep(s.was.Name).Table, state, spec.FormatDuration(limit))
-			list = append(list, mine.Rule{Rule: spec.Rule{Name: "timeout-" + state}, State: state, Timeout: limit, Says: says})
+			r := s.overstays[state].Rule
+			r.Name, r.State, r.Timeout, r.Says = "timeout-"+state, state, limit, says
+			list = append(list, r)
 		}
 	}
 	return list

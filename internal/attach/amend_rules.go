@@ -53,9 +53,13 @@ func (s *specAmendment) withAllFields() *spec.Specification {
 func (s *specAmendment) judge() (err error) {
 	tried := *s.file.Spec
 	tried.Rules = slices.DeleteFunc(slices.Clone(tried.Rules), func(r spec.Rule) bool { return !s.canTry(compiled(s.file.Spec, r)) })
-	if s.evidence, err = s.seen.Weigh(&tried, tried.Rules, s.watch.End); err == nil {
-		s.judged, err = s.seen.Judge(&tried, s.watch.End)
+	if s.evidence, err = s.seen.Weigh(&tried, tried.Rules, s.watch.End); err != nil {
+		return err
 	}
+	if s.overstays, err = s.seen.WeighTimeouts(&tried, s.watch.End); err != nil {
+		return err
+	}
+	s.judged, err = s.seen.Judge(&tried, s.watch.End)
 	return err
 }
 

@@ -30,6 +30,8 @@ type specAmendment struct {
 	standsFor map[string][]string
 	// evidence has that of each rule of the result that could be tried.
 	evidence []discover.Evidence
+	// overstays has the evidence against each timeout of the result, by its state.
+	overstays map[string]discover.Evidence
 	// judged counts the watched instances that the result flags.
 	judged mine.HeldOut
 }

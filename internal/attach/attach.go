@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -155,7 +156,7 @@ func (w Watch) discover(ctx context.Context, trace *guess.Trace, isHeldOut func(
 	}
 	byName := map[string]*Spec{}
 	for _, g := range r.All {
-		both := discover.NewDiscoveries(m, []string{g.Name, g.Name}, true)
+		both := newDiscoveries(m, g.Name, g.Name)
 		byName[g.Name] = &Spec{Guard: g, learned: both[0], heldOut: both[1], stays: g.Stays()}
 		r.Specs = append(r.Specs, byName[g.Name])
 	}
@@ -172,6 +173,15 @@ func (w Watch) discover(ctx context.Context, trace *guess.Trace, isHeldOut func(
 	}
 	r.Counts, err = w.play(ctx, m, log, look)
 	return r, err
+}
+
+// newDiscoveries returns a discovery of the watch for each of some specifications.
+func newDiscoveries(m *mapping.Mapping, names ...string) discover.Discoveries {
+	all := discover.NewDiscoveries(m, names, true)
+	for _, d := range all {
+		d.Advice.IsLive = true
+	}
+	return all
 }
 
 // prepare tells a discovery that no action changes a state, and that the sums of a table are unknown if the sample lacks its rows.
@@ -221,6 +231,16 @@ func (w Watch) draft(ctx context.Context, s *Spec, promise mine.HeldOut) error {
 	}
 	line := "  - " + ofRows.String()
 	draft.Text = bytes.Replace(draft.Text, []byte(line), []byte("  # These steps of the mapping only bring the rows to the rules.\n"+line), 1)
-	s.Draft = draft
+	s.setDraft(draft)
 	return nil
+}
+
+// setDraft also makes the guard forget the limits that the draft lacks.
+func (s *Spec) setDraft(draft *mine.Draft) {
+	s.Draft = draft
+	g := s.Guard
+	g.Limits = slices.DeleteFunc(g.Limits, func(text string) bool {
+		return !slices.ContainsFunc(draft.Rules, func(r mine.Rule) bool { return strings.Contains(r.Says, text) })
+	})
+	g.BrieflyTimed = slices.DeleteFunc(g.BrieflyTimed, func(state string) bool { return !guess.IsTimed(draft.Spec, state) })
 }

@@ -10,6 +10,8 @@ type Advice struct {
 	mine.Advice
 	// Stays, unless it is nil, has the actions that keep the state, in the place of those that were seen. Every state allows them.
 	Stays []spec.Stay
+	// IsLive is set if the instances were watched until now, and not only until the last of their steps.
+	IsLive bool
 }
 
 // adviseStays applies Advice.Stays. An action that any state allows cannot be new, so it is neither rare nor flagged.

@@ -20,14 +20,14 @@ func TestEveryHintThatHoldsIsProposed(t *testing.T) {
 	for _, count := range []int{60, 80} {
 		advice := mine.Advice{OnlyHints: true, Hints: []mine.Hint{{
 			Rule:   mine.Rule{Rule: spec.Rule{Name: "selected", Actions: []string{"paid"}, When: `data.kind == "1"`, Require: "data.sure"}},
-			Fields: map[string]typesv1.DataType{"kind": typesv1.DataType_DATA_TYPE_TEXT, "sure": typesv1.DataType_DATA_TYPE_BOOL}, Needs: 1, OneIn: 100,
+			Fields: map[string]typesv1.DataType{"kind": typesv1.DataType_DATA_TYPE_TEXT, "sure": typesv1.DataType_DATA_TYPE_BOOL}, Needs: 1,
 		}}}
 		meta := map[string]string{}
 		for n := range count {
 			name := fmt.Sprint("f", n%30)
 			meta[name] = "100"
 			rule := spec.Rule{Name: fmt.Sprint("h", n), Actions: []string{spec.Initialisation}, Require: fmt.Sprintf("meta.%s > %d", name, n)}
-			advice.Hints = append(advice.Hints, mine.Hint{Rule: mine.Rule{Rule: rule}, Fields: numberField(name), Needs: 1, OneIn: 100})
+			advice.Hints = append(advice.Hints, mine.Hint{Rule: mine.Rule{Rule: rule}, Fields: numberField(name), Needs: 1})
 		}
 		var steps []*request
 		for n := range 100 {
@@ -61,7 +61,7 @@ func TestPromiseOfADiscovery(t *testing.T) {
 		return append(steps, &request{Id: "o1", ToState: "new"}, &request{Id: "o2", Action: "note", Once: &typesv1.Once{Key: 2}, Data: amount(1)})
 	}
 	rule := spec.Rule{Name: "positive", Actions: []string{"note"}, Require: "data.amount > 0"}
-	hint := mine.Hint{Rule: mine.Rule{Rule: rule}, Fields: numberField("amount"), OneIn: 10}
+	hint := mine.Hint{Rule: mine.Rule{Rule: rule}, Fields: numberField("amount")}
 	advice := Advice{Advice: mine.Advice{OnlyHints: true, Hints: []mine.Hint{hint}}}
 	d, _ := advisedDraftOf(t, advice, steps(100))
 	rare := []mine.RareTransition{

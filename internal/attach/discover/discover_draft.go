@@ -48,7 +48,7 @@ func (d *Discovery) Draft(ctx context.Context, now time.Time, progress *mine.Pro
 	var seen *mine.Seen
 	if d.kept != nil {
 		seen = &mine.Seen{
-			Count: len(d.kept.all), Instance: func(i int) mine.Instance { return d.kept.instance(i, now) }, Notation: d.notation, Progress: progress,
+			Count: len(d.kept.all), Instance: func(i int) mine.Instance { return d.instance(i, now) }, Notation: d.notation, Progress: progress,
 			Advice: d.Advice.Advice, AllRules: d.AllRules,
 		}
 	}
@@ -65,25 +65,32 @@ func (d *Discovery) Draft(ctx context.Context, now time.Time, progress *mine.Pro
 
 // Judge counts the instances that began or took a step, and those of them that deviate from a specification. d must keep instances
 // for rules.
-func (d *Discovery) Judge(s *spec.Specification, now time.Time) (mine.HeldOut, error) {
-	var h mine.HeldOut
+func (d *Discovery) Judge(s *spec.Specification, now time.Time) (h mine.HeldOut, err error) {
+	err = d.judge(s, now, func(in *mine.Instance, findings []logcheck.Finding) {
+		if in.Bare() {
+			return
+		}
+		h.Instances++
+		if mine.Flags(findings) {
+			h.Flagged++
+		}
+	})
+	return h, err
+}
+
+// judge calls visit with the findings of each instance.
+func (d *Discovery) judge(s *spec.Specification, now time.Time, visit func(*mine.Instance, []logcheck.Finding)) error {
 	def, err := compile.Specification(s.Proto())
 	if err != nil {
-		return h, err
+		return err
 	}
 	judge, err := logcheck.NewPlanJudge(def)
 	if err != nil {
-		return h, err
+		return err
 	}
 	for i := range d.kept.all {
-		in := d.kept.instance(i, now)
-		if in.Bare() {
-			continue
-		}
-		h.Instances++
-		if mine.Flags(judge.CheckPlan(&in.Plan, in.Until)) {
-			h.Flagged++
-		}
+		in := d.instance(i, now)
+		visit(&in, judge.CheckPlan(&in.Plan, in.Until))
 	}
-	return h, nil
+	return nil
 }

@@ -162,11 +162,14 @@ func (k *keptInstances) close(in *keptInstance, at time.Time) {
 }
 
 // instance returns the i-th instance. No observation goes beyond now.
-func (k *keptInstances) instance(i int, now time.Time) mine.Instance {
+func (d *Discovery) instance(i int, now time.Time) mine.Instance {
+	k := d.kept
 	in := k.all[i]
 	out := mine.Instance{Plan: logcheck.Plan{Case: eventlog.Case{ID: in.id, Meta: in.meta.Map()}, Start: in.start, After: 1}, Until: k.last}
 	if in.closed {
 		out.Until = in.until
+	} else if d.Advice.IsLive && !k.last.IsZero() {
+		out.Until = now
 	}
 	if out.Until.After(now) {
 		out.Until = now

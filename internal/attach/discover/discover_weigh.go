@@ -64,19 +64,38 @@ func (d *Discovery) Weigh(base *spec.Specification, rules []spec.Rule, now time.
 	}
 	passed := make([]uint64, len(rules))
 	for place := range d.kept.all {
-		in := d.kept.instance(place, now)
+		in := d.instance(place, now)
 		findings := judge.CheckPlan(&in.Plan, in.Until)
 		for i, r := range s.Rules {
-			all[i].add(r.Name, findings, judge.Passed(i) > passed[i], !in.Bare())
+			own := slices.DeleteFunc(slices.Clone(findings), func(f logcheck.Finding) bool { return f.Rule != r.Name })
+			all[i].add(own, judge.Passed(i) > passed[i], !in.Bare())
 			passed[i] = judge.Passed(i)
 		}
 	}
 	return all, nil
 }
 
-// add takes the findings of an instance.
-func (e *Evidence) add(rule string, findings []logcheck.Finding, passed, hasSteps bool) {
-	own := slices.DeleteFunc(slices.Clone(findings), func(f logcheck.Finding) bool { return f.Rule != rule })
+// WeighTimeouts judges the instances by the timeouts of a specification, and returns the evidence by their states. d must keep instances
+// for rules.
+func (d *Discovery) WeighTimeouts(s *spec.Specification, now time.Time) (map[string]Evidence, error) {
+	all := map[string]Evidence{}
+	err := d.judge(s, now, func(in *mine.Instance, findings []logcheck.Finding) {
+		for state := range s.Timeouts {
+			own := slices.DeleteFunc(slices.Clone(findings), func(f logcheck.Finding) bool { return f.Kind != logcheck.Timeout || f.Step.To != state })
+			for i := range own {
+				own[i].Existing = in.WasFoundWaiting(&own[i])
+			}
+			wasThere := in.Start.State == state || slices.ContainsFunc(in.Steps, func(step logcheck.Step) bool { return step.To == state })
+			e := all[state]
+			e.add(own, wasThere, !in.Bare())
+			all[state] = e
+		}
+	})
+	return all, err
+}
+
+// add takes the findings of an instance that are about the rule.
+func (e *Evidence) add(own []logcheck.Finding, passed, hasSteps bool) {
 	first := slices.IndexFunc(own, func(f logcheck.Finding) bool { return f.Kind.Deviates() })
 	switch {
 	case first >= 0:

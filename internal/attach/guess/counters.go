@@ -45,5 +45,5 @@ func (l *limit) counterRule(n *Node) proposal {
 	r.Require = field("data", column) + " == " + field(previous, column) + " + 1"
 	r.Description = fmt.Sprintf("%s of %s rises by 1 on each way into %s", column, n.Table.Name, l.entering[0])
 	data := append(n.dataOf(&measure{columns: l.columns}, rowAction), state)
-	return proposal{Hint: mine.Hint{Rule: mine.Rule{Rule: r}, OneIn: rarely}, data: data}
+	return proposal{Hint: mine.Hint{Rule: mine.Rule{Rule: r}}, data: data}
 }

@@ -224,7 +224,12 @@ func (n *Node) untimedStates(s *spec.Specification) []string {
 	return where(states, func(state string) bool {
 		isLeft := slices.ContainsFunc(s.Moves(), func(t spec.Transition) bool { return t.From == state && t.To != state })
 		isEnd := !isLeft && (soundsDone(state) || isCalledOff(state))
-		hasDeadline := slices.ContainsFunc(s.Rules, func(r spec.Rule) bool { return r.Within != "" && strings.Contains(r.When, strconv.Quote(state)) })
-		return !isEnd && !hasDeadline && s.Timeouts[state] == 0
+		return !isEnd && !IsTimed(s, state)
 	})
+}
+
+// IsTimed reports whether a specification has a timeout or a deadline for a state.
+func IsTimed(s *spec.Specification, state string) bool {
+	isDeadline := func(r spec.Rule) bool { return r.Within != "" && strings.Contains(r.When, strconv.Quote(state)) }
+	return s.Timeouts[state] > 0 || slices.ContainsFunc(s.Rules, isDeadline)
 }

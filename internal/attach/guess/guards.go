@@ -51,6 +51,8 @@ type Guard struct {
 	data, meta []*datum
 	// compared has the columns that a rule relates to something else.
 	compared []place
+	// clock is nil unless instances leave a state.
+	clock *clock
 }
 
 // An Answer is that to a question which a person would ask.
@@ -127,7 +129,7 @@ func (p *Plan) Guards(c Choice) *Guards {
 		for _, child := range where(p.Nodes, n.owns) {
 			gs.addShared(g, child)
 		}
-		gs.addWaits(g, u)
+		gs.addWaits(g, u, c.HeldOut)
 		g.addTraits()
 		g.settle(u)
 	}
@@ -330,21 +332,14 @@ func (g *Guard) fits(data ...*datum) bool {
 	return !slices.ContainsFunc(data, func(d *datum) bool { return len(with.dataOf(d.action)) > spec.MaxDataFields })
 }
 
-// rarely is the share of instances in which the judge may find a rule broken that no measured instance broke.
-const rarely = 200
-
-// hintFor leaves a rule on with the exceptions that were weighed already.
 func hintFor(v *invariant.Invariant) mine.Hint {
-	h := mine.Hint{Rule: mine.Rule{Rule: v.Rule()}, Needs: 1, OneIn: rarely}
+	h := mine.Hint{Rule: mine.Rule{Rule: v.Rule()}, Needs: 1}
 	h.Actions = []string{commitAction}
 	if v.Entry != "" { // only the judge knows whether the state is the last thing that its transaction writes
 		h.Actions = []string{v.Entry}
-		h.Tentative = true
 	}
 	if v.Refuted {
 		h.Needs = math.MaxInt
-	} else if v.Broken > 0 {
-		h.OneIn = few
 	}
 	return h
 }
@@ -367,6 +362,6 @@ func (gs *Guards) addShared(g *Guard, child *Node) {
 			Require:     field("count", t.add()) + " - " + field("count", t.remove()) + " == 0",
 			Description: fmt.Sprintf("Each row of %s has the %s of its %s", child.Table.Name, column, child.Parent.Name),
 		}
-		gs.add(g, proposal{Hint: mine.Hint{Rule: mine.Rule{Rule: rule}, OneIn: rarely}, tallies: []*tally{t}}, "")
+		gs.add(g, proposal{Hint: mine.Hint{Rule: mine.Rule{Rule: rule}}, tallies: []*tally{t}}, "")
 	}
 }

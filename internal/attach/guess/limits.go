@@ -233,7 +233,7 @@ func (l *limit) rule(n *Node) proposal {
 		r.Require = field("count", t.remove()) + " == 0"
 		r.Description = subject + " are never changed or removed"
 	}
-	return proposal{Hint: mine.Hint{Rule: mine.Rule{Rule: r}, OneIn: rarely}, tallies: []*tally{t}}
+	return proposal{Hint: mine.Hint{Rule: mine.Rule{Rule: r}}, tallies: []*tally{t}}
 }
 
 // editRule compares the step of a row with the one before it. Each has all values and the state of one change, so the order of the
@@ -277,7 +277,7 @@ func (l *limit) editRule(n *Node) proposal {
 		r.When = field("count", rowAction) + " > 0 && " + grouped(changed)
 		r.Require = strings.Join(allowed, " || ")
 	}
-	p.Hint = mine.Hint{Rule: mine.Rule{Rule: r}, OneIn: rarely}
+	p.Hint = mine.Hint{Rule: mine.Rule{Rule: r}}
 	return p
 }
 

@@ -20,6 +20,8 @@ type seen struct {
 	inserts          []schema.Row
 	// updates has those whose old rows are known.
 	updates []schema.Change
+	// changes has the inserts and the updates in their order.
+	changes []schema.Change
 }
 
 func seenOf(t *schema.Table, w schema.Watch) (s seen) {
@@ -49,7 +51,11 @@ func seenOf(t *schema.Table, w schema.Watch) (s seen) {
 			case known:
 				c.Before = s.latest[place]
 				s.updates = append(s.updates, c)
+			default:
+				note(c.After)
+				continue
 			}
+			s.changes = append(s.changes, c)
 			note(c.After)
 		}
 	}

@@ -52,13 +52,28 @@ func (n *Node) date() {
 		n.Since.Why = "its own rows have no state"
 		return
 	}
-	for _, column := range changeTimes(n.Table, n.state[0].column) {
+	for _, column := range append(changeTimes(n.Table, n.state[0].column), columnNames(n.Table, n.followsState)...) {
 		n.Since.Why = n.distrust(column)
 		if n.Since.Why == "" {
 			n.Since = Since{Column: column, Local: n.Table.Column(column).Kind == schema.LocalTime}
 			return
 		}
 	}
+}
+
+// followsState reports whether changes into several states have overwritten a time with that of their commit, whatever its name.
+func (n *Node) followsState(c schema.Column) bool {
+	if !isTime(c) || dueWords.in(c.Name) {
+		return false
+	}
+	overwrites, states := false, map[string]bool{}
+	for _, u := range n.seen.changesOf(c.Name) {
+		if m := n.moveOf(u); m.from != m.to && u.Time.Sub(sampledTime(u.After[c.Name])).Abs() < leastLimit {
+			states[m.to] = true
+			overwrites = overwrites || !sampledTime(u.Before[c.Name]).IsZero()
+		}
+	}
+	return overwrites && len(states) > 1
 }
 
 // distrust returns why the rows do not show that each change of state sets a column, or "".

@@ -15,7 +15,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// How long instances stay in a state is read from the history and from the times in the rows, so no long watch is needed.
+// How long instances stay in a state is read from the history and from the times in the rows, so no long watch is needed. The commits of
+// the watch can raise a limit, but give none by themselves.
 
 // finishes is the question that the timeouts answer.
 const finishes = "Does the work finish?"
@@ -23,60 +24,126 @@ const finishes = "Does the work finish?"
 // leastLimit lets a worker restart.
 const leastLimit = time.Minute
 
-// dueWords name the column before whose time a row is not to be worked on.
-var dueWords = vocabularyOf("scheduled schedule run due next available execute perform process deliver send visible after before")
+// One wait in so many does not set a limit: its instance may have been stuck, and repaired.
+const rarely = 200
+
+var (
+	// dueWords name the column before whose time a row is not to be worked on.
+	dueWords = vocabularyOf(`scheduled schedule run due next available execute perform process deliver send visible after before
+		eta planned wake fire retry earliest`)
+	// startedWords name the time at which a worker has taken a row.
+	startedWords = vocabularyOf("started start begun running processing locked claimed picked attempted")
+)
 
 // A clock says what the times in the rows of a node mean.
 type clock struct {
 	*Node
 	usage
-	// created and due are columns, and may be empty. entry has the column that the change into a state sets.
+	// now is when the watch has ended.
+	now time.Time
+	// created and due are columns, and may be empty.
 	created, due string
-	entry        map[string]string
+	// sets has the columns that each change into a state sets. stamp has the one of them that no other change sets, and that therefore
+	// still tells when a row came after it has left.
+	sets  map[string][]string
+	stamp map[string]string
+	// mayBeEarly has the states in which a row may be before it is due.
+	mayBeEarly map[string]bool
 }
 
-func (n *Node) clockOf(u usage) clock {
-	c := clock{Node: n, usage: u, entry: map[string]string{}, created: cmp.Or(timesNamed(n.Table, creationWords, "")...), due: n.dueColumn()}
+func (n *Node) clockOf(u usage, now time.Time) *clock {
+	c := &clock{Node: n, usage: u, now: now, sets: map[string][]string{}, stamp: map[string]string{}, mayBeEarly: map[string]bool{}}
+	c.created = cmp.Or(timesNamed(n.Table, creationWords, "")...)
+	c.due = c.dueColumn()
+	times := columnNames(n.Table, func(column schema.Column) bool { return isMilestone(column) && isTime(column) && column.Name != c.due })
 	for _, state := range u.states {
-		entries := where(n.seen.updates, func(u schema.Change) bool { return n.state.of(u.After) == state && n.state.of(u.Before) != state })
-		c.entry[state] = cmp.Or(columnNames(n.Table, func(column schema.Column) bool {
-			mark := n.markOf(column.Name)
-			keeps := func(u schema.Change) bool {
-				return u.Before[column.Name] == u.After[column.Name] || !mark.isSet(u.After)
-			}
+		enters := func(u schema.Change) bool { return n.state.of(u.After) == state && n.state.of(u.Before) != state }
+		entries := where(n.seen.updates, enters)
+		for _, column := range times {
+			mark := n.markOf(column)
+			keeps := func(u schema.Change) bool { return u.Before[column] == u.After[column] || !mark.isSet(u.After) }
 			isSet := len(entries) > 0 && !slices.ContainsFunc(entries, keeps)
 			isNamed := len(entries) == 0 && mark.word == plain(state)
-			isStamp := isMilestone(column) && isTime(column) && column.Name != c.due
-			return isStamp && (isSet || isNamed)
-		})...)
+			if !isSet && !isNamed {
+				continue
+			}
+			c.sets[state] = append(c.sets[state], column)
+			isShared := slices.ContainsFunc(n.seen.updates, func(u schema.Change) bool { return !keeps(u) && !enters(u) })
+			if !isShared {
+				c.stamp[state] = cmp.Or(c.stamp[state], column)
+			}
+		}
+		c.mayBeEarly[state] = c.due != "" && !c.hasStarted(state)
 	}
 	return c
 }
 
-func (n *Node) dueColumn() string {
-	if n.journal != nil {
+// dueColumn returns the time for which rows are scheduled, or "". Rows that wait for a time say more than its name does.
+func (c *clock) dueColumn() (best string) {
+	if c.journal != nil {
 		return ""
 	}
-	return cmp.Or(columnNames(n.Table, func(c schema.Column) bool {
-		return isTime(c) && dueWords.in(c.Name) && !bookkeepingWords.in(c.Name)
-	})...)
+	most := 0
+	for _, column := range columnNames(c.Table, func(column schema.Column) bool { return isTime(column) && !bookkeepingWords.in(column.Name) }) {
+		score := 0
+		if c.isAwaited(column) {
+			score += 3
+		}
+		if dueWords.in(column) {
+			score += 2
+		}
+		mayBeStamp := startedWords.in(column) || slices.ContainsFunc(c.states, func(state string) bool { return plain(state) == c.markOf(column).word })
+		if mayBeStamp {
+			score--
+		}
+		if score > most {
+			best, most = column, score
+		}
+	}
+	return best
+}
+
+// isAwaited reports whether a time lies ahead in some rows, but in none that has finished, as a time of expiry would.
+func (c *clock) isAwaited(column string) bool {
+	ahead := where(c.seen.versions, func(row schema.Row) bool { return sampledTime(row[column]).Sub(c.now) > leastLimit })
+	hasFinished := func(state string) bool { return c.isFinal(state) && !isCalledOff(state) }
+	return len(ahead) > 0 && !slices.ContainsFunc(c.state.values(ahead), hasFinished)
+}
+
+// hasStarted reports whether the stamp of a state is one such as started_at, and no row was there before it was due.
+func (c *clock) hasStarted(state string) bool {
+	isAhead := func(row schema.Row) bool { return c.state.of(row) == state && sampledTime(row[c.due]).After(c.now) }
+	return startedWords.in(c.stamp[state]) && !slices.ContainsFunc(c.seen.versions, isAhead)
+}
+
+// A wait is one stay of a row in a state, which has ended.
+type wait struct {
+	key    string
+	began  time.Time
+	lasted time.Duration
 }
 
 // waits is how long instances have stayed in one state.
 type waits struct {
-	ended []time.Duration
-	// began has the beginnings of the ended waits.
-	began []time.Time
+	ended []wait
 	// open has the time since which each instance has stayed that is still there.
 	open map[string]time.Time
 }
 
-func (w *waits) add(from, until time.Time) {
-	if from.IsZero() || until.Before(from) {
-		return
+func (w *waits) add(key string, from, until time.Time) {
+	if !from.IsZero() && !until.Before(from) {
+		w.ended = append(w.ended, wait{key, from, until.Sub(from)})
 	}
-	w.ended = append(w.ended, until.Sub(from))
-	w.began = append(w.began, from)
+}
+
+// spread returns the median of the ended waits, the longest usual one, and the longest. They are 0 without waits.
+func (w *waits) spread() (median, usual, longest time.Duration) {
+	count := len(w.ended)
+	if count == 0 {
+		return 0, 0, 0
+	}
+	sorted := slices.SortedFunc(slices.Values(w.ended), func(a, b wait) int { return cmp.Compare(a.lasted, b.lasted) })
+	return sorted[count/2].lasted, sorted[count-1-count/rarely].lasted, sorted[count-1].lasted
 }
 
 // briefWarning stands beside a limit whose waits are brief evidence.
@@ -86,19 +153,19 @@ const briefWarning = "Warning: most of these waits come from a few hours or less
 func (w *waits) isBrief() bool {
 	const busiestHours = 3
 	byHour := map[int64]int{}
-	for _, at := range w.began {
-		byHour[at.Truncate(time.Hour).Unix()]++
+	for _, one := range w.ended {
+		byHour[one.began.Truncate(time.Hour).Unix()]++
 	}
 	counts := slices.Sorted(maps.Values(byHour))
 	others := 0
 	for _, count := range counts[:max(0, len(counts)-busiestHours)] {
 		others += count
 	}
-	return others < min(many, len(w.began)/2)
+	return others < min(many, len(w.ended)/2)
 }
 
 // ofHistory returns the waits that the entries of a history show, and since when each row has had its last state there.
-func (c clock) ofHistory(state string) (w waits, since map[string]time.Time) {
+func (c *clock) ofHistory(state string) (w waits, since map[string]time.Time) {
 	since = map[string]time.Time{}
 	h := c.History
 	if h == nil || h.time == "" {
@@ -120,7 +187,7 @@ func (c clock) ofHistory(state string) (w waits, since map[string]time.Time) {
 				continue
 			}
 			if present == state {
-				w.add(at, sampledTime(e[h.time]))
+				w.add(identity(c.Table, row), at, sampledTime(e[h.time]))
 			}
 			present, at = c.state[0].nameOf(to), sampledTime(e[h.time])
 		}
@@ -132,35 +199,68 @@ func (c clock) ofHistory(state string) (w waits, since map[string]time.Time) {
 }
 
 // began returns when a row entered a state, or an earlier time. A row that is scheduled for later begins to wait only then.
-func (c clock) began(row schema.Row, state string) time.Time {
-	at := sampledTime(row[cmp.Or(c.entry[state], c.created)])
-	if c.entry[state] == "" && c.state.of(row) == state {
-		at = latest(at, sampledTime(row[c.Since.Column]))
+func (c *clock) began(row schema.Row, state string) time.Time {
+	at := sampledTime(row[cmp.Or(c.stamp[state], c.created)])
+	if c.stamp[state] == "" && c.state.of(row) == state {
+		for _, column := range append([]string{c.Since.Column}, c.sets[state]...) {
+			at = latest(at, sampledTime(row[column]))
+		}
 	}
 	return latest(at, sampledTime(row[c.due]))
 }
 
 // ofRows returns the waits of the rows that have left a state, or longer ones: each ends with the next time that the row has.
-func (c clock) ofRows(state string) (w waits) {
+func (c *clock) ofRows(state string) (w waits) {
 	later := reach(c.moves, state)[1:]
+	var ends []string
+	for _, next := range later {
+		ends = append(ends, without(c.sets[next], c.sets[state])...)
+	}
 	for _, row := range c.seen.latest {
 		from := c.began(row, state)
-		if !slices.Contains(later, c.state.of(row)) || c.entry[state] != "" && sampledTime(row[c.entry[state]]).IsZero() {
+		if !slices.Contains(later, c.state.of(row)) || c.stamp[state] != "" && sampledTime(row[c.stamp[state]]).IsZero() {
 			continue
 		}
 		until := sampledTime(row[c.Since.Column])
-		for _, next := range later {
-			if at := sampledTime(row[c.entry[next]]); !at.Before(from) && (until.IsZero() || at.Before(until)) {
+		for _, column := range slices.Concat(ends, c.sets[c.state.of(row)]) {
+			if at := sampledTime(row[column]); !at.Before(from) && (until.IsZero() || at.Before(until)) {
 				until = at
 			}
 		}
-		w.add(from, until)
+		w.add(identity(c.Table, row), from, until)
 	}
 	return w
 }
 
+// ofWatch returns the waits between two commits of the watch, and the keys of the rows that came or changed their state in it.
+func (c *clock) ofWatch(state string, heldOut func(id string) bool) (w waits, moved map[string]bool) {
+	moved = map[string]bool{}
+	if c.journal != nil {
+		return w, moved
+	}
+	entered := map[string]time.Time{}
+	for _, change := range c.seen.changes {
+		if change.Before != nil && c.state.of(change.Before) == c.state.of(change.After) {
+			continue
+		}
+		key := identity(c.Table, change.After)
+		moved[key] = true
+		if at, waited := entered[key]; waited && !heldOut(c.Name+"-"+key) {
+			if c.mayBeEarly[state] {
+				at = latest(at, sampledTime(change.Before[c.due]))
+			}
+			w.add(key, at, change.Time)
+		}
+		delete(entered, key)
+		if c.state.of(change.After) == state {
+			entered[key] = change.Time
+		}
+	}
+	return w, moved
+}
+
 // waitsIn takes the waits of the history if that has enough, and else those of the rows.
-func (c clock) waitsIn(state string) waits {
+func (c *clock) waitsIn(state string) waits {
 	w, since := c.ofHistory(state)
 	if len(w.ended) < many && c.journal == nil {
 		w = c.ofRows(state)
@@ -181,50 +281,62 @@ func (c clock) waitsIn(state string) waits {
 
 func latest(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
 
-// timeout returns the hint for a state, or the reason why there is none.
-func (c clock) timeout(state string, now time.Time) (h mine.Hint, why string) {
+// timeout returns the hint for a state, or the reason why there is none. It leaves the rows that moved in the watch to the judge.
+func (c *clock) timeout(state string, heldOut func(id string) bool) (h mine.Hint, why string) {
 	w := c.waitsIn(state)
 	if len(w.ended) < many {
 		return h, "too few times in a history or in the rows show how long it takes"
 	}
-	slices.Sort(w.ended)
-	count := len(w.ended)
+	watched, moved := c.ofWatch(state, heldOut)
+	median, usual, longest := w.spread()
+	watchedMedian, watchedUsual, watchedLongest := watched.spread()
+	if len(watched.ended) >= many { // these are exact
+		median = watchedMedian
+	}
+	usual = max(usual, watchedUsual)
 	h.State, h.Name = state, "timeout-"+state
-	h.Waits = &mine.Waits{Median: w.ended[count/2], Longest: w.ended[count-1]}
-	usual := w.ended[count-1-count/rarely] // an instance that was stuck and has been repaired must not set the limit
+	h.Waits = &mine.Waits{Median: median, Longest: max(longest, watchedLongest)}
 	h.Timeout = max(leastLimit, amend.LimitFor(usual))
-	if now.Sub(slices.MinFunc(w.began, time.Time.Compare)) < h.Timeout {
+	if !slices.ContainsFunc(w.ended, func(one wait) bool { return c.now.Sub(one.began) >= h.Timeout }) {
 		return h, "the rows are too young to show how long it may take"
 	}
-	h.Support = len(where(w.ended, func(wait time.Duration) bool { return wait <= h.Timeout }))
-	h.Broken = count - h.Support
+	except := func(key, reason string) {
+		if !moved[key] {
+			h.Broken++
+			h.Exceptions = append(h.Exceptions, mine.Exception{ID: c.Name + "-" + key, Existing: true, Reason: reason})
+		}
+	}
 	resting := 0
 	for _, key := range sortedKeys(w.open) {
-		age := now.Sub(w.open[key])
+		age := c.now.Sub(w.open[key])
 		if w.open[key].IsZero() || age > max(usual, leastLimit) {
 			resting++
 		}
 		if !w.open[key].IsZero() && age > h.Timeout {
-			h.Broken++
-			reason := fmt.Sprintf("It has been in %q since %s.", state, w.open[key].UTC().Format(time.RFC3339))
-			h.Exceptions = append(h.Exceptions, mine.Exception{ID: c.Name + "-" + key, Existing: true, Reason: reason})
+			except(key, fmt.Sprintf("It has been in %q since %s.", state, w.open[key].UTC().Format(time.RFC3339)))
 		}
 	}
-	if few*resting > count {
+	if few*resting > len(w.ended) {
 		return h, "many instances stay in the states that others leave"
+	}
+	for _, one := range w.ended {
+		if one.lasted <= h.Timeout {
+			h.Support++
+		} else {
+			except(one.key, fmt.Sprintf("It was in %q for up to %s.", state, spec.FormatDuration(one.lasted.Round(time.Second))))
+		}
 	}
 	h.Exceptions = h.Exceptions[:min(len(h.Exceptions), mine.MaxExceptions)]
 	if w.isBrief() {
 		h.Warning = briefWarning
 	}
 	h.Counted = true
-	h.OneIn = many
 	h.Description = fmt.Sprintf("A row of %s leaves %s within %s", c.Table.Name, state, spec.FormatDuration(h.Timeout))
 	return h, ""
 }
 
 // addWaits gives a timeout to each state that instances leave in time.
-func (gs *Guards) addWaits(g *Guard, u usage) {
+func (gs *Guards) addWaits(g *Guard, u usage, heldOut func(id string) bool) {
 	states := where(u.states, func(state string) bool { return len(u.next(state)) > 0 && !isCalledOff(state) })
 	if len(states) == 0 {
 		return
@@ -234,16 +346,17 @@ func (gs *Guards) addWaits(g *Guard, u usage) {
 		question = finishes
 		gs.Answers = append(gs.Answers, Answer{Question: finishes})
 	}
-	c := g.clockOf(u)
+	c := g.clockOf(u, gs.end)
+	g.clock = c
 	for _, state := range states {
-		h, why := c.timeout(state, gs.end)
+		h, why := c.timeout(state, heldOut)
 		if h.Warning != "" {
 			g.BrieflyTimed = append(g.BrieflyTimed, state)
 		}
 		switch {
 		case why != "":
 			g.Untimed = append(g.Untimed, Untimed{state, why})
-		case c.due != "" && c.entry[state] == "":
+		case c.mayBeEarly[state]:
 			gs.add(g, c.afterDue(h), question)
 		default:
 			gs.add(g, proposal{Hint: h}, question)
@@ -258,7 +371,7 @@ func (gs *Guards) addWaits(g *Guard, u usage) {
 type Untimed struct{ State, Why string }
 
 // afterDue turns a timeout into a deadline that counts from the time for which a row is scheduled. Each change of the row renews it.
-func (c clock) afterDue(h mine.Hint) proposal {
+func (c *clock) afterDue(h mine.Hint) proposal {
 	state := c.stateDatum()
 	due := &datum{action: rowAction, name: c.due, kind: typesv1.DataType_DATA_TYPE_TIME, of: c.Node, columns: []string{c.due}, value: c.timeValue(c.due)}
 	at := field("data", c.due)
@@ -280,6 +393,13 @@ func (g *Guard) openingTime() string {
 	if !slices.ContainsFunc(g.Hints, func(h mine.Hint) bool { return len(h.Expect) > 0 }) {
 		return ""
 	}
-	column := cmp.Or(g.Since.Column, cmp.Or(timesNamed(g.Table, creationWords, "")...), g.dueColumn())
-	return ", time: " + inFlow(g.timeValue(column))
+	c := g.clock
+	value := g.timeValue(cmp.Or(g.Since.Column, c.created, c.due))
+	for _, state := range c.states {
+		if stamp := c.stamp[state]; g.Since.Column == "" && stamp != "" && c.mayBeEarly[state] && len(c.next(state)) > 0 {
+			isThere := invariant.Among(g.state.expression(after), []string{state}) + " && " + g.markOf(stamp).test(after, true)
+			value = fmt.Sprintf("%s ? %s : (%s)", isThere, field(after, stamp), value)
+		}
+	}
+	return ", time: " + inFlow(value)
 }

@@ -53,6 +53,11 @@ type Step struct {
 // Bare reports whether the case is only adopted, so that none of its steps is checked.
 func (p *Plan) Bare() bool { return p.Start.Adopted && p.After == 1 && len(p.Steps) == 0 }
 
+// WasFoundWaiting reports whether a finding is a timeout in the state in which the case was adopted.
+func (p *Plan) WasFoundWaiting(f *Finding) bool {
+	return p.Start.Adopted && f.Kind == Timeout && f.Step.From == ""
+}
+
 // Seq returns the sequence number of the i-th step.
 func (p *Plan) Seq(i int) uint64 { return p.After + uint64(i) + 1 }
 

@@ -23,11 +23,10 @@ type Hint struct {
 	Rule
 	// Fields has those that it reads. They get that type, whatever their values look like.
 	Fields map[string]typesv1.DataType
-	// It is proposed if it held in Needs instances, and at most one in OneIn broke it.
-	Needs, OneIn int
-	// A hint that is broken more often is a comment, unless it is Tentative.
-	Tentative bool
-	// Counted is set if Rule has its evidence already, from more than the steps show.
+	// Needs is the number of instances in which it must hold.
+	Needs int
+	// Counted is set if Rule has the evidence from before the steps already, such as the waits in a history. The judge adds the instances
+	// whose steps break it.
 	Counted bool
 }
 
@@ -68,13 +67,25 @@ func (a Advice) candidates(s *sample) (list []*candidate) {
 	return append(list, s.candidates()...)
 }
 
-// grade is that of a hint with a support.
-func (h *Hint) grade(support, broken int) grade {
+// The exceptions of a hint are taken for faults of the system while the steps of at most one in faultsOneIn watched instances break it,
+// and at most one in oldFaultsOneIn of all instances does. A single exception among the existing rows is always taken for a fault.
+const faultsOneIn, oldFaultsOneIn = 100, 30
+
+// hintGrade is the one check that every rule and time limit of a caller has to pass. Existing rows cannot outvote the watched instances,
+// which show what the system does now.
+func (c *candidate) hintGrade() grade {
+	fitsWatch := c.brokenInWatch*faultsOneIn <= c.watched
+	fitsAll := c.Broken <= max(1, (c.Support+c.Broken)/oldFaultsOneIn)
 	switch {
-	case support >= h.Needs && broken*h.OneIn <= support+broken:
+	case fitsWatch && fitsAll && c.Support >= c.hint.Needs:
 		return holds
-	case broken > 0 && !h.Tentative:
+	case c.Broken > 0:
 		return nearly
 	}
 	return refuted
+}
+
+// hasCounted reports whether the evidence that came with a hint has all that an instance could add.
+func (h *Hint) hasCounted(in *Instance) bool {
+	return h.Counted && (in.Bare() || slices.ContainsFunc(h.Exceptions, func(e Exception) bool { return e.ID == in.ID }))
 }

@@ -70,6 +70,8 @@ type candidate struct {
 	patience float64
 	// hint is set if it was not mined.
 	hint *Hint
+	// watched counts the instances that began or took a step, and in which it held or was broken by a step. brokenInWatch counts the latter.
+	watched, brokenInWatch int
 	// trimmed is that of its action.
 	trimmed bool
 }
@@ -111,7 +113,7 @@ func gradeOf(support, broken int) grade {
 // Young instances do not make up for old ones that break a deadline.
 func (c *candidate) grade() grade {
 	if c.hint != nil {
-		return c.hint.grade(c.Support, c.Broken)
+		return c.hintGrade()
 	}
 	g := gradeOf(c.Support, c.Broken)
 	if g == refuted {

@@ -17,6 +17,7 @@ import (
 // evidence is what some instances say about a candidate.
 type evidence struct {
 	support, broken, unchecked int
+	watched, brokenInWatch     int
 	exceptions                 []Exception
 	// waits are those of a deadline or a timeout, in seconds.
 	waits []float64
@@ -24,17 +25,22 @@ type evidence struct {
 
 // settle sets the counts of a candidate to the sum of some evidence.
 func (c *candidate) settle(parts []*evidence) {
-	if c.hint != nil && c.hint.Counted {
-		return
-	}
 	var sum evidence
 	for _, e := range parts {
 		sum.support += e.support
 		sum.broken += e.broken
 		sum.unchecked += e.unchecked
+		sum.watched += e.watched
+		sum.brokenInWatch += e.brokenInWatch
 		sum.exceptions = append(sum.exceptions, e.exceptions...)
 		sum.waits = append(sum.waits, e.waits...)
 	}
+	if h := c.hint; h != nil && h.Counted {
+		sum.support, sum.waits = h.Support, nil
+		sum.broken += h.Broken
+		sum.exceptions = append(sum.exceptions, h.Exceptions...)
+	}
+	c.watched, c.brokenInWatch = sum.watched, sum.brokenInWatch
 	c.Support, c.Broken, c.Unchecked = sum.support, sum.broken, sum.unchecked
 	c.Exceptions = sum.exceptions[:min(len(sum.exceptions), MaxExceptions)]
 	if n := len(sum.waits); n > 0 {
@@ -127,12 +133,15 @@ func (h *hearing) verdicts(seen *Instance) (live, children, own verdict) {
 func (h *hearing) hear(in *Instance) []logcheck.Finding {
 	live, children, own := h.verdicts(in)
 	for i, c := range h.list {
+		if c.hint != nil && c.hint.hasCounted(in) {
+			continue
+		}
 		e := h.evidence[i]
-		exception, unchecked := c.exception(live.findings)
+		exception, unchecked := c.exception(&in.Plan, live.findings)
 		held := live.passed&(1<<i) != 0
 		addRows := func(v verdict) {
 			held = held || v.passed&(1<<i) != 0
-			if found, _ := c.exception(v.findings); found != nil && exception == nil {
+			if found, _ := c.exception(&in.Plan, v.findings); found != nil && exception == nil {
 				found.Existing = true
 				exception = found
 			}
@@ -166,10 +175,17 @@ func (h *hearing) hear(in *Instance) []logcheck.Finding {
 			if e.broken <= MaxExceptions {
 				e.exceptions = append(e.exceptions, *exception)
 			}
+			if !exception.Existing {
+				e.watched++
+				e.brokenInWatch++
+			}
 		case unchecked:
 			e.unchecked++
 		case held:
 			e.support++
+			if !in.Bare() {
+				e.watched++
+			}
 		}
 	}
 	return live.findings
@@ -185,14 +201,16 @@ func rowsAsSteps(p *logcheck.Plan) *logcheck.Plan {
 }
 
 // exception returns the first finding against a candidate, or nil and whether it was unchecked.
-func (c *candidate) exception(findings []logcheck.Finding) (e *Exception, unchecked bool) {
+func (c *candidate) exception(p *logcheck.Plan, findings []logcheck.Finding) (e *Exception, unchecked bool) {
 	for i := range findings {
 		switch f := &findings[i]; {
 		case c.form == timeoutForm && (f.Kind != logcheck.Timeout || f.Step.To != c.State), c.form != timeoutForm && f.Rule != c.Name:
 		case f.Kind == logcheck.Unchecked:
 			unchecked = true
 		default:
-			return new(exceptionOf(f)), false
+			e = new(exceptionOf(f))
+			e.Existing = e.Existing || c.hint != nil && p.WasFoundWaiting(f)
+			return e, false
 		}
 	}
 	return nil, unchecked

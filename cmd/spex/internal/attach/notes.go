@@ -14,7 +14,7 @@ func (s *sentences) add(format string, args ...any) { *s = append(*s, fmt.Sprint
 
 // warnings returns what a user must know before the files are used.
 func (r *result) warnings() (notes sentences) {
-	var idle []string
+	var idle, broken []string
 	off := len(r.NoRoom)
 	for _, s := range r.Specs {
 		if h := s.Guard.History; s.Guard.Changes == 0 && (h == nil || len(h.Lives) == 0) {
@@ -22,8 +22,10 @@ func (r *result) warnings() (notes sentences) {
 		}
 		off += s.Unfit
 		for _, other := range s.Others {
-			if other.Hinted {
+			if other.NoRoom != "" {
 				off++
+			} else {
+				broken = append(broken, fmt.Sprintf("%s of %s (%d)", other.Name, s.Guard.Name, other.Broken))
 			}
 		}
 	}
@@ -38,8 +40,11 @@ func (r *result) warnings() (notes sentences) {
 	if r.Counts.Bad > 0 {
 		notes.add("%s could not be mapped, as the warnings say.", cli.Plural(r.Counts.Bad, "row"))
 	}
+	if len(broken) > 0 {
+		notes.add("Rules that are left out, with the number of instances that break them: %s.", strings.Join(broken, ", "))
+	}
 	if off > 0 {
-		notes.add("%s had too many exceptions or no room, and will not be checked.", cli.Plural(off, "rule"))
+		notes.add("%s had no room, and will not be checked.", cli.Plural(off, "rule"))
 	}
 	for _, g := range r.All {
 		if len(g.BrieflyTimed) > 0 {

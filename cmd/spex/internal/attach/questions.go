@@ -50,11 +50,21 @@ func (r *result) questionToJSON(a guess.Answer) questionJSON {
 	}
 	take(slices.Concat(s.Timeouts, s.Rules))
 	q.Checked = len(sentences) > 0
-	take(s.Others)
+	if !q.Checked { // beside rules that are checked, those that are left out are only named
+		take(slices.DeleteFunc(slices.Clone(s.Others), isRefuted))
+	}
+	var leftOut []string
+	for _, other := range s.Others {
+		if slices.Contains(a.Hints, other.Name) && other.Broken > 0 {
+			leftOut = append(leftOut, other.Name)
+		}
+	}
 	q.Says = joinSentences(sentences)
 	switch {
 	case len(sentences) == 0:
 		q.Says = "its rule did not hold when it was tried"
+	case q.Checked && len(leftOut) > 0:
+		q.Says = strings.Join(leftOut, " and ") + " did not hold, only this: " + strings.TrimSuffix(q.Says, ".")
 	case a.Question == string(invariant.PaidFirst) && a.Why != "":
 		q.Says = a.Why + ", only this: " + strings.TrimSuffix(q.Says, ".")
 	case q.Broken > 0:
@@ -64,6 +74,9 @@ func (r *result) questionToJSON(a guess.Answer) questionJSON {
 	}
 	return q
 }
+
+// isRefuted reports whether a rule is too far from holding to be called "nearly held".
+func isRefuted(rule mine.Rule) bool { return 10*rule.Broken > rule.Support+rule.Broken }
 
 // joinSentences writes the beginning that the sentences of time limits share only once.
 func joinSentences(sentences []string) string {
