@@ -104,11 +104,12 @@ func announcedDifferences(t *testing.T, release string) (differences []string) {
 	if row == nil {
 		t.Fatalf("the table of docs/upgrading.md lacks the release %s", commit)
 	}
-	notes, _, found := strings.Cut(string(page), "\n## "+row[1]+"\n")
+	corrections, rest, found := strings.Cut(string(page), "\n## From "+row[1]+" or earlier\n")
 	if !found {
-		t.Fatalf("docs/upgrading.md has no notes for %s", row[1])
+		t.Fatalf("docs/upgrading.md has no steps for an upgrade from %s", row[1])
 	}
-	notes = strings.Join(strings.Fields(notes), " ")
+	steps, _, _ := strings.Cut(rest, "\n## ")
+	notes := strings.Join(strings.Fields(corrections+steps), " ")
 	for _, entry := range readParagraphs(t, behaviourDir+"/differences.txt") {
 		if !strings.Contains(notes, entry.head) {
 			t.Errorf("differences.txt quotes words that the upgrade notes since the release lack: %s", entry.head)

@@ -19,7 +19,7 @@ data: {degrees: number}
 rules: [{name: gentle, action: wash, require: data.degrees <= 60}]
 `
 
-// correctedAnswers has, for each release, words of the answers that docs/upgrading.md announces as corrected since.
+// correctedAnswers has, for each release, words of the answers that the upgrade notes of later releases announce as corrected.
 var correctedAnswers = map[string]map[string]string{
 	"spex-7907e0d": {
 		"check excused fold": "ok",
