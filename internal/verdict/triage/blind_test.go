@@ -1,6 +1,7 @@
 package triage
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -53,6 +54,25 @@ func TestInstancesOfAnEarlierReleaseKeepARuleUnchecked(t *testing.T) {
 		w.doubts(ledger.Doubt{Instances: 9, Unknown: unknown})
 		if resp := w.list(); (resp.Summary.UncheckedGate != "") != unknown {
 			t.Errorf("unknown %v: %v", unknown, resp)
+		}
+	}
+}
+
+func TestRulesOfMigratedInstancesAreListedByName(t *testing.T) {
+	for _, parts := range [][]string{{"once", "twice"}, {"twice", "once"}} {
+		w := newWorld()
+		w.def.Rules = append(w.def.Rules, &typesv1.Rule{Name: "twice"})
+		for _, rule := range parts {
+			w.doubts(ledger.Doubt{Instances: 1, Unchecked: []string{rule}})
+		}
+		var got []string
+		for _, b := range w.list().BlindSpots {
+			if b.Kind == RuleUnchecked {
+				got = append(got, b.Rule)
+			}
+		}
+		if !slices.Equal(got, []string{"once", "twice"}) {
+			t.Errorf("the parts %v are listed as %v", parts, got)
 		}
 	}
 }

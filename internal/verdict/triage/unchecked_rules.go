@@ -78,6 +78,7 @@ func (f ListInput) uncheckedRules(req *spexv1.ListDeviationsRequest, checked []*
 			list = append(list, b)
 		}
 	}
+	counted := len(list)
 	for _, part := range f.BlindSpots { // the version that counted an instance may be retired
 		if part.Kind != stillUnchecked || part.Reason != RuleUnchecked || part.Instances == 0 {
 			continue
@@ -88,6 +89,8 @@ func (f ListInput) uncheckedRules(req *spexv1.ListDeviationsRequest, checked []*
 			list = append(list, b)
 		}
 	}
+	// The order of the parts depends on the shards, and differs from one request to the next.
+	slices.SortFunc(list[counted:], func(a, b *spexv1.BlindSpot) int { return cmp.Compare(a.Rule, b.Rule) })
 	return list
 }
 
