@@ -222,6 +222,7 @@ func (l *life) restore() {
 		compared = []string{audited.namespace}
 	}
 	before, dir := l.holdings(compared...), backup.Dir(l.t.TempDir())
+	ended := l.list(l.deviations(0), audited.namespace).GetMarkedBlindSpots()
 	manifest, err := backup.Create(l.t.Context(), l.forBackups(), dir, func() time.Time { return l.now }, func(int) {})
 	l.must(err)
 	l.wait()
@@ -238,6 +239,12 @@ func (l *life) restore() {
 		for _, b := range l.list(l.deviations(0), audited.namespace).GetMarkedBlindSpots() {
 			if name := triage.RuleUnchecked + " " + b.GetId(); before[name] != "" {
 				after[name] = fmt.Sprint(b.GetCount())
+			}
+		}
+		for _, b := range ended { // a line that a day without a case has ended is back if that day is no longer over
+			name := b.GetKind() + " " + b.GetId()
+			if after[name] != "" && before[name] == "" && l.now.Sub(b.GetLastTime().AsTime()) <= 24*time.Hour {
+				before[name] = fmt.Sprint(b.GetCount())
 			}
 		}
 	}
