@@ -120,19 +120,20 @@ func (e event) has(t dataType) bool {
 	return ok
 }
 
-// lacks reports whether a step lacks a field that a rule for its action needs. A cautious reader takes each mention for a need, also
-// behind a false when, or in has(data.F) && ..., which does not allow the lack.
+// lacks reports whether a step lacks a field that a rule for its action needs. A rule that the step breaks needs each field that it
+// mentions, as in has(data.F) && .... A cautious reader takes each mention for a need, also behind a false when.
 func (r naiveRule) lacks(e event, t dataType) bool {
 	switch {
 	case e.has(t):
 		return false
 	case e.action == "refund":
 		return slices.Contains(r.refundNeeds, t)
-	case r.cautious:
+	}
+	applies, holds := r.when.value(r.keyless(e)) != false, r.require.value(r.keyless(e))
+	if r.cautious || applies && holds == false {
 		return r.read[t] || r.tested[t]
 	}
-	undecided := r.when.value(r.keyless(e)) != false && r.require.value(r.keyless(e)) == nil
-	return r.read[t] && !r.tested[t] && undecided
+	return r.read[t] && !r.tested[t] && applies && holds == nil
 }
 
 // changes reports whether a step changes a previous value that the rule reads.
