@@ -4,11 +4,24 @@ import "slices"
 
 // This file says what the evidence leaves open, besides the possible deviations.
 
-// Unchecked returns the rules that need a value which a step of the plain reading lacks. They are sorted, and each is there once.
+// Unchecked returns the rules that need a value which a step lacks, in the plain reading or once a hole is filled. An empty hole does not
+// prove that "count.lend == 0 || data.key == last.lend.key" can do without the key. The rules are sorted, and each is there once.
 func (l Life) Unchecked() (rules []string) {
-	for _, f := range findings(l.Start, l.Plain()) {
-		if f.Kind == unchecked {
-			rules = append(rules, f.Name)
+	plain := l.Plain()
+	add := func(steps []Step) {
+		for _, f := range findings(l.Start, steps) {
+			if f.Kind == unchecked && f.Step != guessed {
+				rules = append(rules, f.Name)
+			}
+		}
+	}
+	add(plain)
+	for i, hole := range plain {
+		if !hole.Hole {
+			continue
+		}
+		for _, guess := range l.guesses(hole, 0) {
+			add(slices.Concat(plain[:i], []Step{guess}, plain[i+1:]))
 		}
 	}
 	slices.Sort(rules)
