@@ -294,6 +294,8 @@ const (
 	SeveralStreams = 13
 	// RepeatedStates: a record that only repeated the state becomes a step if a late record goes before it.
 	RepeatedStates = 13
+	// UndecidedPasses: a deadline about which a search has given up counts as passed once a step meets it.
+	UndecidedPasses = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

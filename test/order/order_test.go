@@ -53,6 +53,12 @@ func TestArrivalsChangeNoVerdict(t *testing.T) {
 	}
 }
 
+// In this play, a search gives up about a missed deadline, and the next step meets that deadline. The rule has then passed.
+func TestAnUndecidedDeadlineThatIsMetCountsAsPassed(t *testing.T) {
+	long.OnlyOnce(t)
+	playOnMachines(t, 113039, byTimes, coverage{})
+}
+
 // The new shard withdraws the finding at the time at which the old one has reported it, and under a lower id. The machines fail the test
 // if the restore reports it.
 func TestARestoreKnowsOfAWithdrawalRightAfterASplit(t *testing.T) {

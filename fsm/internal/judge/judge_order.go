@@ -226,8 +226,9 @@ func (j *Judge) saveIfDue(version *SpecVersionState, in *Instance) {
 // judge has counted for them. The replay saves no states.
 func (j *Judge) replayAsStored(rec *InstanceRecord, version *SpecVersionState, base *statev1.SavedState) *replayResult {
 	r := newReplayer(j, rec, version, rec.Live, base, rec.Live.requestsAfter(base, j.Entry.Level))
+	dropped := r.droppedDeadlines()
 	for i := 0; i < len(r.requests) && r.refused == nil; i++ {
-		r.take(&r.requests[i])
+		r.takeAsStored(&r.requests[i], dropped)
 	}
 	return r.replayResult
 }

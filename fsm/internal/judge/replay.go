@@ -141,6 +141,46 @@ func (r *replayer) take(e *ownAndImpliedSeq) {
 	in.OrderUnknown = in.OrderUnknown || stored.againstTimes()
 }
 
+// droppedDeadlines returns the deadlines of rules that the replayed steps have opened, and that the stored instance has dropped when they
+// passed, since a search for another order gave up about them.
+func (r *replayer) droppedDeadlines() (dropped []faultKey) {
+	if !r.stored.OrderUnknown || r.judge.Entry.Level < feature.UndecidedPasses {
+		return nil
+	}
+	for _, e := range r.requests {
+		for _, u := range r.stored.History.At(e.seq).Extra.GetUndecided() {
+			name := &possible.Deviation{Kind: u.Kind, Rule: u.Rule, Reason: possible.SearchLimit}
+			if u.Kind == rules.Overdue && r.stored.PossibleDeviations().Covers(name) {
+				dropped = append(dropped, undecidedFault(e.seq, u))
+			}
+		}
+	}
+	return dropped
+}
+
+// takeAsStored is take for a replay of the stored order. A replay has no timers, so a step may meet one of the dropped deadlines there.
+// That pass was never counted, and takeAsStored leaves it out.
+func (r *replayer) takeAsStored(e *ownAndImpliedSeq, dropped []faultKey) {
+	running, before := r.rulesWithRunning(dropped), len(r.passed)
+	r.take(e)
+	ended := running &^ r.rulesWithRunning(dropped)
+	for i := before; i < len(r.passed); i++ {
+		r.passed[i] &^= ended
+	}
+}
+
+// rulesWithRunning returns the bit set of the rules for which one of the given deadlines runs in the replay.
+func (r *replayer) rulesWithRunning(deadlines []faultKey) (set uint64) {
+	for _, f := range deadlines {
+		rule := r.version.RuleSet.Index(f.rule)
+		isIt := func(d *statev1.RuleDeadline) bool { return int(d.Rule) == rule && d.Seq == f.seq }
+		if rule >= 0 && slices.ContainsFunc(r.in.Rules.GetDeadlines(), isIt) {
+			set |= 1 << rule
+		}
+	}
+	return set
+}
+
 // assignNextRank gives the stored step seq the next rank of the replay, and judges it there. plan[0] has the transition that was derived
 // for it at that rank. If plan is empty, the request means no step there, as when it only names the state that the instance is in; the step
 // then stays in the history, but changes nothing.
