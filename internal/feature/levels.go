@@ -296,6 +296,8 @@ const (
 	RepeatedStates = 13
 	// UndecidedPasses: a deadline about which a search has given up counts as passed once a step meets it.
 	UndecidedPasses = 13
+	// EarlierProofs: a fault that was proved before a migration stays proved, unless new evidence reaches back to that time.
+	EarlierProofs = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -129,6 +129,7 @@ func TestRareLivesFollowTheDefinition(t *testing.T) {
 		{"stalling", 1073, "another order would miss a later deadline in place of an earlier one"},
 		{"finished", 1023, "a replay can cross the end of the rollout, but not its beginning"},
 		{"finished", 2065, "another order would take the new way before the rollout"},
+		{"rollout", 113003, "a rule that the rollout suspends has ruled out another order of earlier steps"},
 		{"flawed-holes", 113054, "a rule needs a lacking field only if a missing step has happened"},
 		{"overlapping", 1052, "a late step mends a fault long after the first race of a search"},
 	} {

@@ -6,6 +6,8 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // An openFaultFinder tells, without a replay, which faults among the recent steps of an instance are open: another order might avoid them,
@@ -116,7 +118,45 @@ func (s *openFaultFinder) needsNoNewSearch(f faultKey, i int) bool {
 	if s.stored.hasUndecided(f) && !slices.Contains(s.replayFaults, f) {
 		return s.byTimer || s.budget.long == 0 && (s.budget.longIfStable == 0 || s.mayBeAffected(i))
 	}
-	return s.isStoredFault(f) && !s.mayBeAffected(i) && !(f.isDeadline() && s.mayHaveRevealedMiss(f, i))
+	if !s.isStoredFault(f) {
+		return false
+	}
+	return s.wasProvedBeforeMigration(f, i) || !s.mayBeAffected(i) && !(f.isDeadline() && s.mayHaveRevealedMiss(f, i))
+}
+
+// wasProvedBeforeMigration reports whether the stored fault f of the recent step at index i has stood since before the instance was
+// migrated, and nothing that came since can upset its proof. A new search would try the old steps with the present rules, and so accept an
+// order that the rules of their time forbid.
+func (s *openFaultFinder) wasProvedBeforeMigration(f faultKey, i int) bool {
+	last, h := s.stored.Migrated, &s.stored.History
+	if s.level < feature.EarlierProofs || f.isDeadline() || f.seq > last || s.rank <= last {
+		return false
+	}
+	revisedSince := h.At(f.seq).Extra.GetRevisedTime() > h.At(last).Time
+	return !revisedSince && !s.mayReachBeforeMigration(i)
+}
+
+// mayReachBeforeMigration reports whether a later step, stored or missing, may matter to the order of the steps before the migration: it
+// may have happened before one of them, or meet a deadline for which their order was changed. i is the index of one of the earlier steps.
+func (s *openFaultFinder) mayReachBeforeMigration(i int) bool {
+	last := s.stored.Migrated
+	for i+1 < s.Len() && s.steps[i+1].when.Seq <= last {
+		i++
+	}
+	wasWithdrawn := func(f *typesv1.Finding) bool { return f.Deadline != nil && f.Withdrawn }
+	end := int64(0)
+	for k, st := range s.steps {
+		isEarlier := st.when.Seq <= last
+		if isEarlier != (k <= i) || isEarlier && slices.ContainsFunc(st.Findings.List(), wasWithdrawn) {
+			return true
+		}
+		if isEarlier {
+			end = max(end, st.when.Time+st.when.Uncertainty+st.when.Tolerance)
+		} else if st.when.Time <= end || s.maySwap(i, k) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(s.in.Missing, func(m *statev1.MissingStep) bool { return m.From <= end })
 }
 
 // isStoredFault reports whether the fault f is already held against the instance as it is stored, and is not withdrawn.
