@@ -541,6 +541,25 @@ func TestOnlyAnErasedIdentifierGetsNoMark(t *testing.T) {
 	}
 }
 
+// A forbidden promote without a state would stay in new too, so only the request tells the two apart.
+func TestAStepAfterAMissingStepKeepsTheStateThatItNames(t *testing.T) {
+	for _, tt := range []struct {
+		step, want string
+		level      uint32
+	}{
+		{"promote", "senior ok", feature.NamedStates},
+		{"promote>senior", "senior ok", feature.NamedStates},
+		{"promote>new", "new forbidden", feature.NamedStates},
+		{"promote>new", "senior ok", feature.NamedStates - 1},
+	} {
+		r := newRental(t, "payroll", tt.level)
+		r.play("begin; hire missing=refused; " + tt.step)
+		if v, _ := r.shard.Instance(rentalKey); v.State+" "+v.Conformance != tt.want {
+			t.Errorf("level %d: got %s %s, want %s after %s", tt.level, v.State, v.Conformance, tt.want, r)
+		}
+	}
+}
+
 func TestAReplayKeepsAnExcusedTimeout(t *testing.T) {
 	r := newRental(t, "kiln", FeatureLevel)
 	r.play("begin; bake t=2s; bake t=9s; bake t=12s missing=refused; wait; bake t=5s")

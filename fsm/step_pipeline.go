@@ -196,6 +196,7 @@ func (p *stepPipeline) judgeLast(t model.Transition, req *judge.StepRequest) (ju
 	// If the instance is overdue, or is spared a fault only by an unproved order, the new step may change which order is best: it may meet
 	// a deadline for which steps were ranked against their times, or which no other order could meet.
 	judged.orderWasUnproved = in.OrderUnknown || in.ReportedOverdue()
+	req.NamesState = p.cmd.GetToState() != ""
 	if err := p.judge.JudgeStep(p.rec, p.version, t, *req); err != nil {
 		return refusedStep(err)
 	}

@@ -298,6 +298,8 @@ const (
 	UndecidedPasses = 13
 	// EarlierProofs: a fault that was proved before a migration stays proved, unless new evidence reaches back to that time.
 	EarlierProofs = 13
+	// NamedStates: a step that comes after a missing step keeps the state that it names, also without an event time.
+	NamedStates = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

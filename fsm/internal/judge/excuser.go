@@ -44,6 +44,9 @@ func (x FaultExcuser) judgeAfterMissingSteps(t model.Transition, req *StepReques
 		seq = x.In.Seq + 1
 	}
 	next := Step{T: &t, Time: x.Judge.Entry.Now, StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence, Kind: req.StepKind}
+	if req.NamesState && x.Judge.Entry.Level >= feature.NamedStates {
+		next.SetFlag(NamedState, true)
+	}
 	c = x.crossMissingSteps(seq, &next, x.EarliestTimeAfter(x.In.Latest()))
 	if !c.Explains() {
 		return c, r

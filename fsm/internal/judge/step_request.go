@@ -50,6 +50,8 @@ type StepRequest struct {
 	// Sourced is set for a step with a position in a source. FromLog is set for a step that is sent as spex replay sends those of an event
 	// log, such as with an expected sequence number.
 	Sourced, FromLog bool
+	// NamesState is set if a new request names the state after its step. The order evidence keeps that only for a step with a time.
+	NamesState bool
 	// wentLive is set if the step has moved its instance from an event clock to the cluster's clock.
 	wentLive bool
 	// Adoption is what is known about the unseen steps before a step that adopts its instance, and nil for other steps.
