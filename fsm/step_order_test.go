@@ -541,6 +541,18 @@ func TestABusyWalletIsJudgedByWhatItDid(t *testing.T) {
 	}
 }
 
+// In this traffic, a long search proves the second lost update. Two steps later, a short search goes back to it, and gives up.
+func TestASearchThatGivesUpKeepsTheBetterOrder(t *testing.T) {
+	var steps []busy.Step
+	w := playTraffic(t, busy.Balances, func(began time.Time) []busy.Step {
+		steps = busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8, Lag: 10 * time.Millisecond, LostEvery: 99}.Draw(113008, began)
+		return steps
+	})
+	if wrong := w.misjudged(steps); len(wrong) > 0 || slices.Contains(w.reasons(), possible.SearchLimit) {
+		t.Errorf("%q, with the possible deviations %q", wrong, w.reasons())
+	}
+}
+
 // In this traffic, a fault is among the first of the recent steps, and the step that explains it is no longer among them.
 func TestAnEarlyRivalKeepsAFaultOpen(t *testing.T) {
 	traffic := busy.Traffic{Steps: 300, PerSecond: 300, Writers: 16, Lag: 50 * time.Millisecond, Gathering: 400 * time.Millisecond}

@@ -300,6 +300,8 @@ const (
 	EarlierProofs = 13
 	// NamedStates: a step that comes after a missing step keeps the state that it names, also without an event time.
 	NamedStates = 13
+	// KnownOrders: a search goes on from the stored order of the steps, if that has fewer faults than the first order that it finds.
+	KnownOrders = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

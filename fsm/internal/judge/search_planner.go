@@ -3,6 +3,7 @@ package judge
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/reorder"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -152,6 +153,9 @@ func (a *orderSearchAttempt) searchOrders(finder *openFaultFinder, budget int) (
 	faults := slices.DeleteFunc(slices.Clone(timeOrder.faults), func(f faultKey) bool { return !f.isDeadline() && f.seq == 1 })
 	first := finder.Len() - len(arranged)
 	problem := reorder.Problem{Steps: len(arranged), Budget: budget}
+	if a.judge.Entry.Level >= feature.KnownOrders && a.rec.Live.OrderUnknown {
+		problem.Known = a.storedOrder(arranged)
+	}
 	for _, f := range faults {
 		step := len(arranged)
 		if !f.isDeadline() {
@@ -172,6 +176,17 @@ func (a *orderSearchAttempt) searchOrders(finder *openFaultFinder, budget int) (
 		}
 	}
 	return res.Work
+}
+
+// storedOrder returns the order in which the stored instance has the attempt's requests, as indexes into arranged. The parameter arranged
+// has the requests by version and time, as their indexes in the order of arrival.
+func (a *orderSearchAttempt) storedOrder(arranged []int) (order []int) {
+	for _, e := range a.old.requests {
+		if at := slices.IndexFunc(arranged, func(i int) bool { return a.requests[i].seq == e.seq }); at >= 0 {
+			order = append(order, at)
+		}
+	}
+	return order
 }
 
 // proofHolds reports whether the attempt's proof that no order avoids the fault f can be relied on. finder has the instance's recent steps,

@@ -48,6 +48,43 @@ func (g *searchGraph) goodOrder() path {
 	return settled
 }
 
+// orKnownOrder returns the complete order found, or the known order if that has fewer faults which are not proved. found may be nil.
+func (g *searchGraph) orKnownOrder(found path) path {
+	if slices.IsSorted(g.Known) || g.countUnproved(found) == 0 {
+		return found
+	}
+	if known := g.knownOrder(); g.countUnproved(known) < g.countUnproved(found) {
+		return known
+	}
+	return found
+}
+
+func (g *searchGraph) countUnproved(order path) (n int) {
+	for i, has := range g.faultsOf(order) {
+		if has && !g.Faults[i].Proved {
+			n++
+		}
+	}
+	return n
+}
+
+// knownOrder returns a complete order that follows Problem.Known as far as it can without a new fault, and then the base order. It returns
+// nil if it finds none. It ignores the budget.
+func (g *searchGraph) knownOrder() path {
+	g.moveTo(nil)
+	for _, step := range g.Known {
+		e := g.edgeOf(step)
+		if e != nil && e.to == nil {
+			g.judgeAfterPath(e)
+		}
+		if e == nil || e.worse {
+			break
+		}
+		g.forward(e)
+	}
+	return g.resumeBaseOrder(slices.Clone(g.path), g.Steps)
+}
+
 // concedeFault extends a path that is stuck by one faulty step: the step after which a short walk gets furthest. conceded has the faults
 // that are accepted already. It returns nil if there is no such step.
 func (g *searchGraph) concedeFault(stuck path, conceded faultSet) (best path) {

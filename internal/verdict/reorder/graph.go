@@ -140,6 +140,19 @@ func (g *searchGraph) allEdges() []*edge {
 	return n.edges
 }
 
+// edgeOf returns the edge for a step after the current path, or nil if that step may not come next.
+func (g *searchGraph) edgeOf(step int) *edge {
+	if first := g.firstEdge(); first.step == step {
+		return first
+	}
+	for _, e := range g.allEdges() {
+		if e.step == step {
+			return e
+		}
+	}
+	return nil
+}
+
 // mayPassAll reports whether a step may come before all earlier steps that the current path has not taken. first is the first of them.
 func (g *searchGraph) mayPassAll(step, first int) bool {
 	for earlier := first; earlier < step; earlier++ {

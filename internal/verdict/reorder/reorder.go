@@ -51,6 +51,9 @@ type Problem struct {
 	Faults []Fault
 	// Budget is the work, in units of Outcome.Work, after which the search gives up. It then only completes the order that it has begun.
 	Budget int
+	// Known is the order that earlier searches have found, or nil. It lacks the steps that are new. Without it, a search with a small
+	// budget would lose what one with a large budget has found.
+	Known []int
 }
 
 // A Verdict is what a search has found out about one fault.
@@ -87,7 +90,7 @@ type Result struct {
 // problem and the answers of the judge.
 func Run(p Problem, j Judge) Result {
 	g := newGraph(p, j)
-	best := g.goodOrder()
+	best := g.orKnownOrder(g.goodOrder())
 	left := g.faultsOf(best)
 	verdicts := make([]Verdict, len(p.Faults))
 	// A proof is cheaper once the other faults are few, so the faults that are easy to avoid go first.
