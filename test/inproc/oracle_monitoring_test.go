@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -96,20 +98,44 @@ func (l *ledger) totals() map[string]uint64 {
 
 func (l *ledger) checkMetrics(url string) {
 	text, totals := string(l.body(http.Get(url))), l.totals()
+	metric := func(name string) string {
+		_, rest, _ := strings.Cut(text, name+fmt.Sprintf(`namespace="default",specification=%q} `, l.spec))
+		value, _, _ := strings.Cut(rest, "\n")
+		return value
+	}
+	// A step that a missing cause has excused later is still counted as forbidden.
+	withdrawn, err := strconv.ParseUint(metric("spex_steps_withdrawn_total{"), 10, 64)
+	if _, excused := l.excused(); err != nil || withdrawn > excused {
+		l.failf("%s: the metric has %d withdrawn steps (%v), and the histories have %d excused ones", l.spec, withdrawn, err, excused)
+	}
+	totals["forbidden"], totals["ok"] = totals["forbidden"]+withdrawn, totals["ok"]-withdrawn
 	series := map[string]string{"held": "spex_steps_held_total{", "lost": "spex_steps_lost_total{"}
 	for _, c := range fromBestToWorst {
 		series[c] = fmt.Sprintf("spex_steps_total{conformance=%q,", c)
 	}
 	for kind, name := range series {
-		name += fmt.Sprintf(`namespace="default",specification=%q} `, l.spec)
-		_, rest, _ := strings.Cut(text, name)
-		if got, _, _ := strings.Cut(rest, "\n"); got != fmt.Sprint(totals[kind]) {
-			l.failf("%sis %q, want %d", name, got, totals[kind])
+		if got := metric(name); got != fmt.Sprint(totals[kind]) {
+			l.failf("%s: %s...} is %q, want %d", l.spec, name, got, totals[kind])
 		}
 	}
 }
 
-// checkNotifications checks that the messages count each step that is not ok once, under the transition of its deviation.
+// excused returns the transitions of the steps that a missing cause has excused, and the number of these steps.
+func (l *ledger) excused() (moves map[move]bool, steps uint64) {
+	moves = map[move]bool{}
+	for _, history := range l.histories {
+		for _, s := range history {
+			if slices.ContainsFunc(s.GetFindings(), isExcuse) {
+				moves[l.listedAs(stepMove(s))] = true
+				steps++
+			}
+		}
+	}
+	return moves, steps
+}
+
+// checkNotifications checks that the messages count each step that is not ok once, under the transition of its deviation. A
+// step that a missing cause has excused after its message must have a second message, which withdraws it.
 func (l *ledger) checkNotifications(events []receivedEvent) {
 	listed := map[move]string{}
 	for key, sum := range l.deviations(time.Time{}) {
@@ -124,6 +150,7 @@ func (l *ledger) checkNotifications(events []receivedEvent) {
 			}
 		}
 	}
+	excused, excusedSteps := l.excused()
 	worstTold := map[move]string{}
 	got, repeated := map[string]uint64{}, map[string]bool{}
 	for _, e := range events {
@@ -138,6 +165,9 @@ func (l *ledger) checkNotifications(events []receivedEvent) {
 			continue
 		}
 		m := l.listedAs(move{t.From, t.Action, t.To})
+		if excused[m] && listed[m] == "" {
+			continue
+		}
 		worstTold[m] = worseOf(worstTold[m], e.Data.Conformance)
 		early := e.Data.Conformance == "unclear" && unclear[m]
 		if !early && e.Data.Conformance != listed[m] {
@@ -149,7 +179,10 @@ func (l *ledger) checkNotifications(events []receivedEvent) {
 			l.failf("%s: the worst message about %+v says %s, and the histories say %s", l.spec, m, told, listed[m])
 		}
 	}
-	if n := l.totals(); got["deviation"] != n["forbidden"]+n["unclear"] || got["new"] != n["new"] || got["lost"] != n["lost"] {
+	n := l.totals()
+	all := n["forbidden"] + n["unclear"] + got["withdrawn"]
+	deviationsAgree := got["deviation"] <= all && all <= got["deviation"]+l.fixedByVersion && got["withdrawn"] <= excusedSteps
+	if !deviationsAgree || got["new"] != n["new"] || got["lost"] != n["lost"] {
 		l.failf("%s: the messages count %v, and the histories %v", l.spec, got, n)
 	}
 }

@@ -33,7 +33,9 @@ type ledger struct {
 	lost      map[string][]string
 	// byCause has the state and the action of each step that was judged in the state after its cause.
 	byCause map[move]bool
-	failed  bool
+	// fixedByVersion counts the forbidden steps whose deviation another version allows. While that is the newest, it sends no message.
+	fixedByVersion uint64
+	failed         bool
 }
 
 type exchange struct {

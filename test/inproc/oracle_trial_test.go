@@ -194,6 +194,7 @@ func (tr *trial) compare() {
 	tr.read()
 	for _, o := range tr.runs {
 		steps, faults := tr.histories[o.id], 0
+		tr.countFixedByVersion(o, steps)
 		excused := slices.IndexFunc(steps, func(st *client.Step) bool { return len(st.GetPossibleDeviations()) > 0 })
 		if tr.holed[o] && excused >= 0 {
 			tr.compareUntilExcused(o, steps[:excused])
@@ -217,6 +218,25 @@ func (tr *trial) compare() {
 		tr.occurred["lost"] += len(o.lost)
 		if len(steps) != len(o.steps) || !slices.Equal(tr.lost[o.id], o.lost) {
 			tr.failf("%s has %d steps and lost %q, want %d and %q\n%s", o.id, len(steps), tr.lost[o.id], len(o.steps), o.lost, o)
+		}
+	}
+}
+
+func (tr *trial) countFixedByVersion(o *oracleRun, steps []*client.Step) {
+	for _, st := range steps {
+		under := st
+		if st.GetOrigin().GetDeviates() {
+			under = steps[st.GetOrigin().GetSeq()-1]
+		}
+		m, afterCause := stepMove(under), under.GetJudgement().GetCauseState()
+		allows := func(r *rulebook) bool {
+			if afterCause != "" {
+				return r != o.rules && r.enables(afterCause, m.action)
+			}
+			return r != o.rules && slices.Contains(r.targets(m.from, m.action), m.to)
+		}
+		if st.GetConformance() == "forbidden" && slices.ContainsFunc(tr.versions, allows) {
+			tr.fixedByVersion++
 		}
 	}
 }
