@@ -93,12 +93,15 @@ func (k *bank) fill(ctx context.Context) error {
 		if _, err := k.node.api.Init(ctx, busy.Spec, w.id, client.WithEventTime(began)); err != nil {
 			return err
 		}
-		steps := make([]*spexv1.TransitionRequest, k.history+extraSteps+k.random.IntN(extraSteps))
-		for n := range steps {
-			steps[n] = w.next(k.random)
-		}
-		if _, err := k.send(ctx, steps, client.MaxBatch); err != nil {
-			return err
+		// Each batch gets its request ids just before it is sent. Once Spex has forgotten an id, it refuses all of the same millisecond.
+		for left := k.history + extraSteps + k.random.IntN(extraSteps); left > 0; left -= client.MaxBatch {
+			steps := make([]*spexv1.TransitionRequest, min(left, client.MaxBatch))
+			for n := range steps {
+				steps[n] = w.next(k.random)
+			}
+			if _, err := k.send(ctx, steps, client.MaxBatch); err != nil {
+				return err
+			}
 		}
 	}
 	return k.node.awaitCalm(ctx)
