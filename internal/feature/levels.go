@@ -302,6 +302,8 @@ const (
 	NamedStates = 13
 	// KnownOrders: a search goes on from the stored order of the steps, if that has fewer faults than the first order that it finds.
 	KnownOrders = 13
+	// TradedFaults: a search that may give up the stored order also searches the faults that were proved for that order.
+	TradedFaults = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -131,6 +131,7 @@ func TestRareLivesFollowTheDefinition(t *testing.T) {
 		{"finished", 2065, "another order would take the new way before the rollout"},
 		{"rollout", 113003, "a rule that the rollout suspends has ruled out another order of earlier steps"},
 		{"flawed-holes", 113054, "a rule needs a lacking field only if a missing step has happened"},
+		{"hard-bursts", 520363, "a fault was proved only for an order that a later step rules out"},
 		{"overlapping", 1052, "a late step mends a fault long after the first race of a search"},
 	} {
 		i := slices.IndexFunc(settings, func(s setting) bool { return s.name == rare.setting })

@@ -121,7 +121,14 @@ func (s *openFaultFinder) needsNoNewSearch(f faultKey, i int) bool {
 	if !s.isStoredFault(f) {
 		return false
 	}
-	return s.wasProvedBeforeMigration(f, i) || !s.mayBeAffected(i) && !(f.isDeadline() && s.mayHaveRevealedMiss(f, i))
+	mayChange := s.mayBeAffected(i) || f.isDeadline() && s.mayHaveRevealedMiss(f, i) || s.mayHaveBeenTraded(f)
+	return !mayChange || s.wasProvedBeforeMigration(f, i)
+}
+
+// mayHaveBeenTraded reports whether the stored fault f may stand only because the stored order avoids another fault in its place. The
+// replay that has found f again may give up that order, and f is then no longer proved. A busy instance cannot afford this doubt.
+func (s *openFaultFinder) mayHaveBeenTraded(f faultKey) bool {
+	return s.level >= feature.TradedFaults && s.stored.OrderUnknown && !s.isBusy() && slices.Contains(s.replayFaults, f)
 }
 
 // wasProvedBeforeMigration reports whether the stored fault f of the recent step at index i has stood since before the instance was
