@@ -1,0 +1,41 @@
+package attach
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/internal/attach"
+	"github.com/spexio/spex/internal/attach/guess"
+	"github.com/spexio/spex/internal/ingest/schema"
+	"github.com/spexio/spex/internal/logs/mine"
+	"github.com/spexio/spex/spec"
+)
+
+func TestALimitThatIsLeftOutIsNamedAndNotCalledHeld(t *testing.T) {
+	limit := func(state string, held, broken int) mine.Rule {
+		r := mine.Rule{Rule: spec.Rule{Name: "timeout-" + state}, Says: "A row of jobs leaves " + state + " within 1m.", Support: held, Broken: broken}
+		r.Exceptions = slices.Repeat([]mine.Exception{{ID: "job-7"}}, broken)
+		return r
+	}
+	for want, draft := range map[string]*mine.Draft{
+		"Not found: its rule did not hold when it was tried.": {Others: []mine.Rule{limit("busy", 60, 40)}},
+		"Nearly held, but not in job-7 and 2 more, which are too many to check it: A row of jobs leaves busy within 1m.": {
+			Others: []mine.Rule{limit("busy", 97, 3)},
+		},
+		"Not found: timeout-busy did not hold, only this: A row of jobs leaves new within 1m.": {
+			Timeouts: []mine.Rule{limit("new", 100, 0)}, Others: []mine.Rule{limit("busy", 97, 3)},
+		},
+	} {
+		g := &guess.Guard{Node: &guess.Node{Name: "job", Table: &schema.Table{Name: "jobs"}}}
+		guards := &guess.Guards{Plan: &guess.Plan{Nodes: []*guess.Node{g.Node}}}
+		r := &result{Result: &attach.Result{Guards: guards, Specs: []*attach.Spec{{Draft: draft, Guard: g}}}}
+		r.watch.Recording = &attach.Recording{}
+		if got := r.questionToJSON(guess.Answer{Question: "Done?", Of: g, Hints: []string{"timeout-new", "timeout-busy"}}).String(); got != "Done? "+want {
+			t.Errorf("got  %s\nwant Done? %s", got, want)
+		}
+		if got := strings.Join(r.warnings(), "\n"); !strings.Contains(got, "timeout-busy of job (") {
+			t.Errorf("the limit is not named in\n%s", got)
+		}
+	}
+}
