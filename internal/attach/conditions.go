@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/attach/discover"
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/attach/invariant"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
@@ -76,6 +77,9 @@ func (c *condition) is(other draftedCondition) bool { return c.Text == other.Tex
 
 // resembles reports whether a condition may raise the same alarms as another.
 func (c *condition) resembles(other draftedCondition) bool {
+	if child, forbidsNewRows := strings.CutSuffix(stem(c.rule.Name), guess.TooLate); forbidsNewRows { // as any rule about those rows may
+		return slices.ContainsFunc(other.About, func(name string) bool { return strings.Contains(strings.ReplaceAll(name, "_", "-"), "-"+child) })
+	}
 	if c.AtCommit || other.AtCommit {
 		return slices.Equal(c.About, other.About)
 	}

@@ -9,7 +9,7 @@ import (
 
 var (
 	doneWords   = vocabularyOf("settled paid succeeded success captured completed done shipped delivered refunded")
-	endedWords  = vocabularyOf("failed rejected declined cancelled canceled expired voided void reversed deleted")
+	endedWords  = vocabularyOf("failed rejected declined cancelled canceled expired voided void reversed deleted aborted withdrawn revoked")
 	undoneWords = vocabularyOf("refunded returned")
 )
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/ingest/schema"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -24,6 +25,8 @@ type Gaps struct {
 	Unfrozen []string
 	// Unrelated says why no rule of an instance above reads the rows, or is empty.
 	Unrelated string
+	// UncheckedIn has the states of the instance above in which no rule looks at which rows it has. It is empty if Unrelated is not.
+	UncheckedIn []string
 	// Untimed has the states without a time limit, but for clear ends. DeletedIn is that of the Guard.
 	Untimed, DeletedIn []string
 }
@@ -69,6 +72,9 @@ func (gs *Guards) Gaps(written map[*Guard]*spec.Specification) (all []Gaps) {
 			gaps.Unrelated = cmp.Or(n.uncounted, "the draft has none")
 		}
 		for g, s := range written {
+			if g.Node == n.owner() && c.related[n] && !n.passage {
+				gaps.UncheckedIn = g.uncheckedStates(n, s)
+			}
 			if g.Node == n {
 				gaps.Untimed = n.untimedStates(s)
 				gaps.DeletedIn = g.DeletedIn
@@ -215,13 +221,55 @@ func mentions(expression, name string) bool {
 	return strings.Contains(expression, name) && regexp.MustCompile(border+regexp.QuoteMeta(name)+border).MatchString(" "+expression+" ")
 }
 
+// statesIn returns the states of a specification in which rows can be.
+func (n *Node) statesIn(s *spec.Specification) []string {
+	if isMadeUp := s.InitialState == "start" && !slices.Contains(n.state.values(n.seen.versions), s.InitialState); isMadeUp {
+		return without(s.States(), []string{s.InitialState}) // it only leads to the several states in which rows begin
+	}
+	return s.States()
+}
+
+// uncheckedStates returns the states in which no rule counts or sums the rows of a child, and none forbids a new row.
+func (g *Guard) uncheckedStates(child *Node, s *spec.Specification) []string {
+	all := g.statesIn(s)
+	unchecked := all
+	for _, t := range where(g.tallies, func(t *tally) bool { return t.of == child && t.differsIn == "" }) {
+		for _, r := range s.Rules {
+			switch {
+			case slices.Contains(r.Actions, commitAction) && mentions(r.Require, t.add()):
+				unchecked = without(unchecked, statesWhere(r.When, all))
+			case slices.Contains(r.Actions, t.add()) && stateTest.MatchString(r.Require):
+				unchecked = without(unchecked, without(statesWhere(r.When, all), statesWhere(r.Require, all)))
+			}
+		}
+	}
+	return unchecked
+}
+
+var (
+	// stateTest matches what invariant.Among and invariant.NotAmong write about the state.
+	stateTest = regexp.MustCompile(`^(state [!=]= "[^"]*"|(!\()?state in \[[^\]]*\]\)?)$`)
+	// formality matches the conditions of a rule that all watched instances met: they had their row, and its unused amounts were 0.
+	formality = regexp.MustCompile(`^$|^count\.row > 0$|^last\.row\S+ == 0$`)
+)
+
+// statesWhere returns those of some states in which a condition is true for any instance.
+func statesWhere(condition string, states []string) []string {
+	for _, term := range compile.Conditions(condition) {
+		switch {
+		case stateTest.MatchString(term):
+			isDenial := strings.HasPrefix(term, "!") || strings.HasPrefix(term, "state !=")
+			states = where(states, func(state string) bool { return strings.Contains(term, strconv.Quote(state)) != isDenial })
+		case !formality.MatchString(term):
+			return nil
+		}
+	}
+	return states
+}
+
 // untimedStates also returns a state that no row has left, unless its name says that it is an end.
 func (n *Node) untimedStates(s *spec.Specification) []string {
-	states := s.States()
-	if isMadeUp := s.InitialState == "start" && !slices.Contains(n.state.values(n.seen.versions), s.InitialState); isMadeUp {
-		states = without(states, []string{s.InitialState}) // it only leads to the several states in which rows begin
-	}
-	return where(states, func(state string) bool {
+	return where(n.statesIn(s), func(state string) bool {
 		isLeft := slices.ContainsFunc(s.Moves(), func(t spec.Transition) bool { return t.From == state && t.To != state })
 		isEnd := !isLeft && (soundsDone(state) || isCalledOff(state))
 		return !isEnd && !IsTimed(s, state)

@@ -112,11 +112,12 @@ func (p *Plan) Guards(c Choice) *Guards {
 				g.addTally(t)
 			}
 		}
+		all := len(joinFindings(findings)) + len(joinLimits(p.withLateRows(n, u, c.HeldOut, limits)))
 		if !c.All {
-			all := len(joinFindings(findings)) + len(joinLimits(limits))
 			findings, limits = p.shortlist(n, u, findings, limits)
-			gs.Spared += max(0, all-len(joinFindings(findings))-len(joinLimits(limits)))
 		}
+		limits = p.withLateRows(n, u, c.HeldOut, limits)
+		gs.Spared += max(0, all-len(joinFindings(findings))-len(joinLimits(limits)))
 		for _, f := range joinFindings(findings) {
 			gs.add(g, f.rule(g), f.question)
 		}

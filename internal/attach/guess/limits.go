@@ -20,6 +20,8 @@ type limit struct {
 	adds, removes bool
 	// within has the states that allow it. Columns may also change on the way into those of entering.
 	within, entering []string
+	// cancellations, unless it is nil, has all the states that forbid it. A state that nobody has seen yet is then allowed.
+	cancellations []string
 	// isSeen is set if a column changed in the watch.
 	isSeen bool
 	// counts is set if it only says that a column rises by 1 on the way into the state of entering.
@@ -136,6 +138,56 @@ func (t *tally) isForbidden(action, state string, u usage) bool {
 	return u.isFirmlyAbsent(state, anywhere, n.isLine())
 }
 
+// aftermathWords name the children whose rows are meant to follow a cancellation, even if the watch has seen none do so.
+var aftermathWords = vocabularyOf("refund chargeback return reversal note memo")
+
+// withLateRows adds to some limits one for each child that got no new row after a cancellation. No damage can earn it a place, since
+// damages repeat only what an instance has done, and a cancelled one may never have had such a row.
+func (p *Plan) withLateRows(n *Node, u usage, heldOut func(id string) bool, limits []*limit) []*limit {
+	for _, t := range p.baseTallies(n) {
+		if t.of.uncounted != "" || aftermathWords.in(t.of.Table.Name) {
+			continue
+		}
+		isWhole := func(o *tally) bool { return o.of == t.of && o.states == nil && o.kind == "" }
+		if whole := where(n.measured.tallies, isWhole); len(whole) > 0 { // a row is new in whichever state it begins
+			t = whole[0]
+		}
+		states := t.closedStates(u, heldOut)
+		isCovered := slices.ContainsFunc(limits, func(l *limit) bool { return l.tally == t && l.adds && len(without(states, l.within)) == len(states) })
+		if len(states) > 0 && !isCovered {
+			limits = append(limits, &limit{tally: t, adds: true, within: without(u.states, states), cancellations: states})
+		}
+	}
+	return limits
+}
+
+// closedStates returns the cancellations in which no row came, while some came elsewhere. Whatever its name, an end other than the
+// usual one counts as a cancellation, unless rows come after some end.
+func (t *tally) closedStates(u usage, heldOut func(id string) bool) []string {
+	var came []string
+	for id, life := range t.owner.measured.taken {
+		before := &family{}
+		for _, m := range life {
+			if m.Watched && !heldOut(id) && !slices.Contains(came, m.State) && t.hasMore(m.family, before) {
+				came = append(came, m.State)
+			}
+			before = m.family
+		}
+	}
+	ends := where(u.states, u.isFinal)
+	comeLate := len(without(ends, came)) < len(ends)
+	return where(without(u.states, came), func(state string) bool {
+		isShown := u.entered[state] >= 2*few
+		mayReturn := len(t.of.parts()) > 1 // one kind of rows may be refunds
+		isNamed := endedWords.in(state) && u.entered[state] > 0 && (!mayReturn || isShown)
+		isRarer := slices.ContainsFunc(ends, func(end string) bool { return u.entered[end] > u.entered[state] })
+		isOtherEnd := u.isFinal(state) && isRarer && !soundsDone(state)
+		mayBeRetried := vocabularyOf("failed error").in(state)
+		isCancellation := isNamed || isOtherEnd && isShown && !comeLate
+		return isCancellation && !mayBeRetried && len(came) > 0
+	})
+}
+
 // takesBack reports whether rows are known to stop counting.
 func (n *Node) takesBack() bool {
 	stops := func(from, to string) bool {
@@ -188,7 +240,7 @@ func joinLimits(all []*limit) (joined []*limit) {
 	for _, l := range all {
 		i := slices.IndexFunc(joined, func(o *limit) bool {
 			hasRoom := len(o.columns) < maxJoinedColumns && !o.counts && !l.counts
-			isAlike := hasRoom && o.tally == l.tally && o.isSeen == l.isSeen
+			isAlike := hasRoom && o.tally == l.tally && o.isSeen == l.isSeen && l.cancellations == nil
 			return isAlike && slices.Equal(o.within, l.within) && slices.Equal(o.entering, l.entering)
 		})
 		if i < 0 {
@@ -204,6 +256,9 @@ func joinLimits(all []*limit) (joined []*limit) {
 
 // maxJoinedColumns keeps the expression of a limit within the size that a rule may have.
 const maxJoinedColumns = 4
+
+// TooLate follows the name of a child in the name of the rule that forbids its new rows after a cancellation.
+const TooLate = "-too-late"
 
 // rule returns the limit of the instances of a node as a rule.
 func (l *limit) rule(n *Node) proposal {
@@ -228,7 +283,12 @@ func (l *limit) rule(n *Node) proposal {
 	}
 	subject := t.qualified("Rows of " + t.of.Table.Name)
 	r.Description = fmt.Sprintf("%s are %s only in %s", subject, strings.Join(verbs, ", "), strings.Join(l.within, " or "))
-	if len(l.within) == 0 { // a rule on the action itself could never hold
+	switch {
+	case l.cancellations != nil:
+		r.Name = t.of.Name + TooLate
+		r.Require = invariant.NotAmong("state", l.cancellations)
+		r.Description = subject + " are not added in " + strings.Join(l.cancellations, " or ")
+	case len(l.within) == 0: // a rule on the action itself could never hold
 		r.Actions = []string{commitAction}
 		r.Require = field("count", t.remove()) + " == 0"
 		r.Description = subject + " are never changed or removed"

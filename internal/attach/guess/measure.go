@@ -235,6 +235,7 @@ func (n *Node) amountGauges(action, operand string) (gauges []*gauge) {
 			Main: m.main, Returns: refundWords.in(m.name()) && m.major, Limit: limitWords.in(m.name()), Signed: m.major, Inexact: n.isInexact(m),
 			Money: n.isMoney(m), Charge: m.isCharge(), Moves: !m.main && n.isTaken(m),
 		}
+		q.Sorts = n.HasInstances() && !m.major && len(n.seen.changesOf(m.columns[0])) == 0
 		if m.product && !m.main {
 			q.Rank = invariant.Minor
 		}
@@ -248,12 +249,9 @@ func (n *Node) amountGauges(action, operand string) (gauges []*gauge) {
 	return gauges
 }
 
-// flags returns the columns outside the state that may go together with it: statuses, the kind, marks, and what gets filled in.
+// flags returns the columns outside the state that may go together with it: statuses, marks, and what gets filled in.
 func (n *Node) flags() []*axis {
 	flags := slices.Clone(n.sides)
-	if kind, _ := n.kind(); kind != nil {
-		flags = append(flags, kind)
-	}
 	for _, c := range n.Table.Columns {
 		isTaken := n.state.has(c.Name) || state(flags).has(c.Name) || slices.Contains(n.numbers, c.Name)
 		isRoutine := bookkeepingWords.has(markName(bareName(c))) || c.Kind == schema.JSON || c.Generated
@@ -346,6 +344,7 @@ func (t *tally) countGauge() *gauge {
 	g.Family = t.of.Name
 	g.Main = t.isBase() || t.of.movesMoney() && t.label == ""
 	g.Moves = g.Main && t.of.movesMoney()
+	g.Sorts = t.kind != "" && !t.movesMoney()
 	if t.of.owner() != t.owner && !(t.of.movesMoney() && t.label == "") {
 		g.Rank = invariant.Remote
 	}

@@ -61,7 +61,7 @@ func (f *finder) traits() (all []trait) {
 		switch {
 		case q.Rank == Unwanted:
 			relations = []relation{zero}
-		case q.Rank != Major:
+		case q.Rank != Major, f.onlySorts(q):
 		case q.Kind != Amount:
 			relations = []relation{zero, nonzero}
 		case q.isOwn() && slices.Min(q.Values) < 0:
@@ -78,6 +78,16 @@ func (f *finder) traits() (all []trait) {
 		}
 	}
 	return all
+}
+
+// onlySorts reports whether a quantity merely tells kinds apart, of which any may come to any state. The kinds of a child do more if
+// its amounts are compared with a column of the instance.
+func (f *finder) onlySorts(q *Quantity) bool {
+	isOfChild := func(o *Quantity) bool { return !o.isOwn() && o.Path == q.Path }
+	compares := func(v *Invariant) bool {
+		return slices.ContainsFunc(v.terms(), isOfChild) && slices.ContainsFunc(v.terms(), (*Quantity).isOwn)
+	}
+	return q.Sorts && !slices.ContainsFunc(f.found, compares)
 }
 
 // findConditional finds what holds in some states, or while a flag is set, or while a child exists.

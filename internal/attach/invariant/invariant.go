@@ -75,6 +75,8 @@ type Quantity struct {
 	Line, Money bool
 	// Charge is set for money such as postage or a discount, which is no total.
 	Charge bool
+	// Sorts is set for a code that never changes, and for the number of rows of one kind unless they move money.
+	Sorts bool
 	// Mark is set for a flag that says whether a column is set.
 	Mark bool
 	// Stamp is set for a flag that says whether a time is set, and Failed for rows that were declined or called off.

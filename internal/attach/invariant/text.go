@@ -22,7 +22,7 @@ func (v *Invariant) Rule() spec.Rule {
 		openings = append(openings, "in "+strings.Join(v.states, " or "))
 	}
 	if v.except != nil {
-		when = append(when, notAmong("state", v.except))
+		when = append(when, NotAmong("state", v.except))
 		openings = append(openings, "except in "+strings.Join(v.except, " or "))
 	}
 	if v.guard != nil {
@@ -55,7 +55,8 @@ func Among(expression string, texts []string) string {
 	return expression + " in [" + joined(texts, ", ", strconv.Quote) + "]"
 }
 
-func notAmong(expression string, texts []string) string {
+// NotAmong returns the opposite of Among.
+func NotAmong(expression string, texts []string) string {
 	if len(texts) == 1 {
 		return expression + " != " + strconv.Quote(texts[0])
 	}

@@ -70,6 +70,8 @@ type attachedTableJSON struct {
 	Unfrozen []string `json:"unfrozen"`
 	// Unrelated says why no rule of a table above reads its rows. It is empty if one does, and for the first table.
 	Unrelated string `json:"unrelated"`
+	// UncheckedIn has the states of the instance above in which no rule looks at which of these rows it has.
+	UncheckedIn []string `json:"unchecked_in"`
 	// Untimed has the states without a time limit, but for ends such as done or cancelled.
 	Untimed []string `json:"untimed"`
 	// DeletedIn has the states in which a row of the first table may be deleted unnoticed.
@@ -229,6 +231,7 @@ func (r *result) tableToJSON(gaps guess.Gaps) attachedTableJSON {
 		OnlyPresence: append([]string{}, gaps.OnlyPresence...),
 		Uncompared:   append([]string{}, gaps.Uncompared...),
 		Unfrozen:     append([]string{}, gaps.Unfrozen...),
+		UncheckedIn:  append([]string{}, gaps.UncheckedIn...),
 		Untimed:      append([]string{}, gaps.Untimed...),
 		DeletedIn:    append([]string{}, gaps.DeletedIn...),
 		Unrelated:    gaps.Unrelated,

@@ -64,6 +64,7 @@ func (s attachJSON) drawGaps(w io.Writer) {
 		}
 		return []string{t.Unrelated}
 	})
+	byTable("States of the parent in which no rule looks at a child's rows", func(t attachedTableJSON) []string { return t.UncheckedIn })
 	byTable("Columns that nothing reads", attachedTableJSON.unreadInShort)
 	byTable("Columns that may have any value when they are set", func(t attachedTableJSON) []string { return t.OnlyPresence })
 	byTable("Numbers that are compared with no other", func(t attachedTableJSON) []string { return t.Uncompared })
@@ -71,7 +72,7 @@ func (s attachJSON) drawGaps(w io.Writer) {
 	byTable("States in which a row may be stuck", func(t attachedTableJSON) []string { return t.Untimed })
 	drawList(w, "Deletions", strings.Fields(s.deletions()))
 	drawList(w, "Never checked", strings.Fields("one row against another of its table (duplicates, order, quotas), "+
-		"one time against another, rates such as a tax, a column in states that its rules do not name, and all outside these tables."))
+		"one time against another, rates such as a tax, a column or child in states that its rules do not name, and all outside these tables."))
 }
 
 // unreadInShort names the other columns of a wide table, if they are far fewer.

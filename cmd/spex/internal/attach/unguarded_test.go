@@ -12,6 +12,8 @@ func TestTheScreenHidesNoLinkedTableAndNoColumn(t *testing.T) {
 	s := attachJSON{Tables: []attachedTableJSON{{Table: "public.orders"}, {Table: "public.wide", read: []string{"id", "price"}}}}
 	s.LeftOut = []leftOutJSON{{Table: "public.keyless"}}
 	wants := []string{"keyless", "wide (all but id, price)", "(32 more in the report)"}
+	s.Tables[1].UncheckedIn = []string{"open", "shipped"}
+	wants = append(wants, "no rule looks at a child's rows: wide (open, shipped)")
 	for i := range 40 {
 		option, column := fmt.Sprintf("--child table_%02d", i), fmt.Sprintf("column_%02d", i)
 		s.LeftOut = append(s.LeftOut, leftOutJSON{Option: option, tie: []guess.Tie{guess.Belongs, guess.Shared}[i%2]})
