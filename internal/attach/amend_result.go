@@ -29,7 +29,9 @@ func (a *Amendment) describe(r *Result, all []*specAmendment) {
 		}
 		draft := *s.draft
 		draft.Spec, draft.Text, draft.Rules, draft.Timeouts = s.file.Spec, s.file.Document, s.rules(), s.timeouts()
-		draft.Others = slices.DeleteFunc(draft.Others, func(other mine.Rule) bool { return s.placeOf(other.Name) >= 0 })
+		draft.Others = slices.DeleteFunc(draft.Others, func(other mine.Rule) bool {
+			return s.placeOf(other.Name) >= 0 || draft.Spec.Timeouts[other.State] > 0
+		})
 		draft.Rare = slices.DeleteFunc(draft.Rare, func(t mine.RareTransition) bool {
 			return slices.Contains(s.was.Transitions, t.Transition) || !slices.Contains(draft.Spec.Transitions, t.Transition)
 		})

@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// trips are called off with a state of the caller's choice, before they have a charge or after one was declined.
+// trips are called off with a state of the caller's choice, with a charge or without one.
 func trips(cancelled string) *application {
 	return &application{
 		db: tables.New("trips: *id status:text ended_at:time?\ncharges: *id trip_id>trips status:text amount"),
@@ -28,7 +28,7 @@ func trips(cancelled string) *application {
 		},
 		lists: map[string][]string{"healthy": {
 			"book charge settle confirm travel", "book try decline charge settle confirm travel", "book charge settle confirm travel",
-			"book cancel", "book try decline cancel",
+			"book cancel", "book try decline cancel", "book charge settle confirm cancel",
 		}},
 		random: rand.New(rand.NewPCG(1, 1)),
 	}
@@ -39,7 +39,9 @@ func TestTheShortDraftForbidsNewRowsAfterACancellation(t *testing.T) {
 	for _, cancelled := range []string{"cancelled", "WITHDRAWN", "storniert"} {
 		app := trips(cancelled)
 		r := app.attach(t, app.traffic(t, 60))
-		for life, want := range map[string]int{"book cancel charge settle": 1, "book cancel charge": 1, "book cancel try decline": 1, "book try decline cancel": 0} {
+		for life, want := range map[string]int{
+			"book cancel charge settle": 1, "book cancel charge": 1, "book cancel try decline": 1, "book try decline cancel": 0,
+		} {
 			if got := app.flagged(t, r, app.life(t, life)); got != want {
 				t.Errorf("%s is flagged %d times:\n%s", life, got, rulesOf(r))
 			}

@@ -113,7 +113,8 @@ func TestAnEndThatTwoStatesSetStillEndsAWait(t *testing.T) {
 func TestTheCommitsOfTheWatchRaiseALimit(t *testing.T) {
 	t.Parallel()
 	database := "builds: *id status:text created_at:time updated_at:time\n" + oldRows(60, "done @ @", 0, time.Second)
-	s := new(script).each(100, 40, 0, "+builds # working NOW NOW").each(100, 40, 3*time.Minute, "builds # status=done created_at=NOW updated_at=NOW")
+	s := new(script).each(100, 40, 0, "+builds # working NOW NOW")
+	s.each(100, 40, 3*time.Minute, "builds # status=done created_at=NOW updated_at=NOW")
 	_, r := s.watch(t, database, 4*time.Minute)
 	if got, _ := named(r.Specs[0].Timeouts, "timeout-working"); got.Timeout != 6*time.Minute || got.Broken > 0 {
 		t.Errorf("%s", r.Specs[0].Text)
@@ -126,13 +127,28 @@ func TestALimitThatWatchedInstancesBreakIsLeftOut(t *testing.T) {
 	for name, due := range map[string]string{"timeout-working": "note_at", "leaves-working": "run_at"} {
 		for slow, isKept := range map[int]bool{1: true, 4: false} {
 			database := "builds: *id status:text created_at:time updated_at:time " + due + ":time\n" + oldRows(200, "done @ @ @", 0, time.Second, 0)
-			s := new(script).each(1000, 110, 0, "+builds # working NOW NOW NOW").each(1000, 110-slow, time.Second, "builds # status=done updated_at=NOW")
+			s := new(script).each(1000, 110, 0, "+builds # working NOW NOW NOW")
+			s.each(1000, 110-slow, time.Second, "builds # status=done updated_at=NOW")
 			_, r := s.watch(t, database, 5*time.Minute)
 			draft := r.Specs[0]
 			got, _ := named(slices.Concat(draft.Timeouts, draft.Rules, draft.Others), name)
 			if guess.IsTimed(draft.Spec, "working") != isKept || got.Broken != slow || len(got.Exceptions) != slow {
 				t.Errorf("%d slow builds give\n%s", slow, draft.Text)
 			}
+		}
+	}
+}
+
+// Two builds have been stuck for a week, and somebody ends one of them during the watch.
+func TestRowsThatWereStuckBeforeTheWatchRefuteNoLimit(t *testing.T) {
+	t.Parallel()
+	for name, due := range map[string]string{"timeout-working": "note_at", "leaves-working": "run_at"} {
+		database := "builds: *id status:text created_at:time updated_at:time " + due + ":time\n" + oldRows(200, "done @ @ @", 0, time.Second, 0)
+		database += fmt.Sprintf("+ 900 working %s %[1]s %[1]s; 901 working %[1]s %[1]s %[1]s", ago(170*time.Hour))
+		s := new(script).each(1000, 20, 0, "+builds # working NOW NOW NOW").each(1000, 20, time.Second, "builds # status=done updated_at=NOW")
+		_, r := s.each(901, 1, time.Second, "builds # status=done updated_at=NOW").watch(t, database, time.Minute)
+		if got, _ := named(slices.Concat(r.Specs[0].Timeouts, r.Specs[0].Rules), name); got.Broken != 2 {
+			t.Errorf("%s", r.Specs[0].Text)
 		}
 	}
 }
@@ -207,7 +223,8 @@ func TestWorkIsNotLateBeforeItIsDue(t *testing.T) {
 			t.Errorf("%v: work that has started has no timeout:\n%s", c, r.Specs[0].Text)
 		}
 		for due, want := range map[string]int{ago(-24 * time.Hour): 0, "NOW": 1} {
-			w.Recording = schedule(500, 1, due).recording(tables.New(strings.SplitN(database, "\n", 2)[0]))
+			later := schedule(500, 1, due).each(501, 1, time.Hour, "+posts # new NOW - - - -")
+			w.Recording = later.recording(tables.New(strings.SplitN(database, "\n", 2)[0]))
 			if got := flaggedUntil(t, w, r, start.Add(time.Hour)); got != want {
 				t.Errorf("%v: %d posts for %s are late after an hour:\n%s", c, got, due, r.Specs[0].Text)
 			}
@@ -245,7 +262,7 @@ func TestADeadlineOfAnExistingRowCountsFromItsStamp(t *testing.T) {
 		oldRows(60, "shipped @ @ - @ @", 0, 900*time.Hour, time.Hour, time.Hour+time.Minute) +
 		fmt.Sprintf("+ 99 paid %s %s - %s -", ago(170*time.Hour), ago(-time.Hour), ago(time.Second))
 	s := new(script).each(100, 40, 0, "+orders # new NOW "+ago(-900*time.Hour)+" - - -").each(100, 40, 0, "orders # status=paid paid_at=NOW")
-	w, r := s.each(100, 40, time.Second, "orders # status=shipped shipped_at=NOW").each(99, 1, time.Second, "orders # expires_at=NOW").watch(t, database, time.Minute)
+	w, r := s.each(100, 40, time.Second, "orders # status=shipped shipped_at=NOW").watch(t, database, time.Minute)
 	if got, _ := named(r.Specs[0].Rules, "leaves-paid"); got.Broken > 0 || !strings.Contains(got.Says, "2m of its deliver_after") {
 		t.Errorf("%s", r.Specs[0].Text)
 	}

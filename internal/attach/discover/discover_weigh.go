@@ -81,7 +81,8 @@ func (d *Discovery) WeighTimeouts(s *spec.Specification, now time.Time) (map[str
 	all := map[string]Evidence{}
 	err := d.judge(s, now, func(in *mine.Instance, findings []logcheck.Finding) {
 		for state := range s.Timeouts {
-			own := slices.DeleteFunc(slices.Clone(findings), func(f logcheck.Finding) bool { return f.Kind != logcheck.Timeout || f.Step.To != state })
+			isOther := func(f logcheck.Finding) bool { return f.Kind != logcheck.Timeout || f.Step.To != state }
+			own := slices.DeleteFunc(slices.Clone(findings), isOther)
 			for i := range own {
 				own[i].Existing = in.WasFoundWaiting(&own[i])
 			}

@@ -153,8 +153,8 @@ func (p *Plan) withLateRows(n *Node, u usage, heldOut func(id string) bool, limi
 			t = whole[0]
 		}
 		states := t.closedStates(u, heldOut)
-		isCovered := slices.ContainsFunc(limits, func(l *limit) bool { return l.tally == t && l.adds && len(without(states, l.within)) == len(states) })
-		if len(states) > 0 && !isCovered {
+		covers := func(l *limit) bool { return l.tally == t && l.adds && slices.Equal(without(states, l.within), states) }
+		if len(states) > 0 && !slices.ContainsFunc(limits, covers) {
 			limits = append(limits, &limit{tally: t, adds: true, within: without(u.states, states), cancellations: states})
 		}
 	}

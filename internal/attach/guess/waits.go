@@ -84,7 +84,7 @@ func (c *clock) dueColumn() (best string) {
 		return ""
 	}
 	most := 0
-	for _, column := range columnNames(c.Table, func(column schema.Column) bool { return isTime(column) && !bookkeepingWords.in(column.Name) }) {
+	for _, column := range slices.DeleteFunc(columnNames(c.Table, isTime), bookkeepingWords.in) {
 		score := 0
 		if c.isAwaited(column) {
 			score += 3
@@ -92,8 +92,8 @@ func (c *clock) dueColumn() (best string) {
 		if dueWords.in(column) {
 			score += 2
 		}
-		mayBeStamp := startedWords.in(column) || slices.ContainsFunc(c.states, func(state string) bool { return plain(state) == c.markOf(column).word })
-		if mayBeStamp {
+		isItsName := func(state string) bool { return plain(state) == c.markOf(column).word }
+		if mayBeStamp := startedWords.in(column) || slices.ContainsFunc(c.states, isItsName); mayBeStamp {
 			score--
 		}
 		if score > most {
@@ -232,11 +232,11 @@ func (c *clock) ofRows(state string) (w waits) {
 	return w
 }
 
-// ofWatch returns the waits between two commits of the watch, and the keys of the rows that came or changed their state in it.
-func (c *clock) ofWatch(state string, heldOut func(id string) bool) (w waits, moved map[string]bool) {
-	moved = map[string]bool{}
+// ofWatch returns the waits between two commits of the watch, and the keys of the rows that came to the state in it.
+func (c *clock) ofWatch(state string, heldOut func(id string) bool) (w waits, came map[string]bool) {
+	came = map[string]bool{}
 	if c.journal != nil {
-		return w, moved
+		return w, came
 	}
 	entered := map[string]time.Time{}
 	for _, change := range c.seen.changes {
@@ -244,7 +244,6 @@ func (c *clock) ofWatch(state string, heldOut func(id string) bool) (w waits, mo
 			continue
 		}
 		key := identity(c.Table, change.After)
-		moved[key] = true
 		if at, waited := entered[key]; waited && !heldOut(c.Name+"-"+key) {
 			if c.mayBeEarly[state] {
 				at = latest(at, sampledTime(change.Before[c.due]))
@@ -253,10 +252,10 @@ func (c *clock) ofWatch(state string, heldOut func(id string) bool) (w waits, mo
 		}
 		delete(entered, key)
 		if c.state.of(change.After) == state {
-			entered[key] = change.Time
+			entered[key], came[key] = change.Time, true
 		}
 	}
-	return w, moved
+	return w, came
 }
 
 // waitsIn takes the waits of the history if that has enough, and else those of the rows.
@@ -281,13 +280,13 @@ func (c *clock) waitsIn(state string) waits {
 
 func latest(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
 
-// timeout returns the hint for a state, or the reason why there is none. It leaves the rows that moved in the watch to the judge.
+// timeout returns the hint for a state, or the reason why there is none. It leaves the waits that began in the watch to the judge.
 func (c *clock) timeout(state string, heldOut func(id string) bool) (h mine.Hint, why string) {
 	w := c.waitsIn(state)
 	if len(w.ended) < many {
 		return h, "too few times in a history or in the rows show how long it takes"
 	}
-	watched, moved := c.ofWatch(state, heldOut)
+	watched, came := c.ofWatch(state, heldOut)
 	median, usual, longest := w.spread()
 	watchedMedian, watchedUsual, watchedLongest := watched.spread()
 	if len(watched.ended) >= many { // these are exact
@@ -301,7 +300,7 @@ func (c *clock) timeout(state string, heldOut func(id string) bool) (h mine.Hint
 		return h, "the rows are too young to show how long it may take"
 	}
 	except := func(key, reason string) {
-		if !moved[key] {
+		if !came[key] {
 			h.Broken++
 			h.Exceptions = append(h.Exceptions, mine.Exception{ID: c.Name + "-" + key, Existing: true, Reason: reason})
 		}

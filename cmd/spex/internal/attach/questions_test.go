@@ -14,7 +14,8 @@ import (
 
 func TestALimitThatIsLeftOutIsNamedAndNotCalledHeld(t *testing.T) {
 	limit := func(state string, held, broken int) mine.Rule {
-		r := mine.Rule{Rule: spec.Rule{Name: "timeout-" + state}, Says: "A row of jobs leaves " + state + " within 1m.", Support: held, Broken: broken}
+		r := mine.Rule{Rule: spec.Rule{Name: "timeout-" + state}, Support: held, Broken: broken}
+		r.Says = "A row of jobs leaves " + state + " within 1m."
 		r.Exceptions = slices.Repeat([]mine.Exception{{ID: "job-7"}}, broken)
 		return r
 	}
@@ -31,7 +32,8 @@ func TestALimitThatIsLeftOutIsNamedAndNotCalledHeld(t *testing.T) {
 		guards := &guess.Guards{Plan: &guess.Plan{Nodes: []*guess.Node{g.Node}}}
 		r := &result{Result: &attach.Result{Guards: guards, Specs: []*attach.Spec{{Draft: draft, Guard: g}}}}
 		r.watch.Recording = &attach.Recording{}
-		if got := r.questionToJSON(guess.Answer{Question: "Done?", Of: g, Hints: []string{"timeout-new", "timeout-busy"}}).String(); got != "Done? "+want {
+		answer := guess.Answer{Question: "Done?", Of: g, Hints: []string{"timeout-new", "timeout-busy"}}
+		if got := r.questionToJSON(answer).String(); got != "Done? "+want {
 			t.Errorf("got  %s\nwant Done? %s", got, want)
 		}
 		if got := strings.Join(r.warnings(), "\n"); !strings.Contains(got, "timeout-busy of job (") {
