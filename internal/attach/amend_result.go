@@ -28,7 +28,7 @@ func (a *Amendment) describe(r *Result, all []*specAmendment) {
 			continue
 		}
 		draft := *s.draft
-		draft.Spec, draft.Text, draft.Rules, draft.Timeouts = s.file.Spec, s.file.Document, s.rules(), s.timeouts()
+		draft.Spec, draft.Text, draft.Rules, draft.Timeouts = s.file.Spec, s.file.Document, s.rules(), s.timeouts(fresh.Guard)
 		draft.Others = slices.DeleteFunc(draft.Others, func(other mine.Rule) bool {
 			return s.placeOf(other.Name) >= 0 || draft.Spec.Timeouts[other.State] > 0
 		})
@@ -75,7 +75,7 @@ func (s *specAmendment) rules() (list []mine.Rule) {
 	return list
 }
 
-func (s *specAmendment) timeouts() (list []mine.Rule) {
+func (s *specAmendment) timeouts(g *guess.Guard) (list []mine.Rule) {
 	for _, state := range slices.Sorted(maps.Keys(s.file.Spec.Timeouts)) {
 		limit := s.file.Spec.Timeouts[state]
 		if i := slices.IndexFunc(s.draft.Timeouts, func(r mine.Rule) bool { return r.State == state && r.Timeout == limit }); i >= 0 {
@@ -84,6 +84,13 @@ func (s *specAmendment) timeouts() (list []mine.Rule) {
 			says := fmt.Sprintf("A row of %s leaves %s within %s.", s.amended.ownStep(s.was.Name).Table, state, spec.FormatDuration(limit))
 			r := s.overstays[state].Rule
 			r.Name, r.State, r.Timeout, r.Says = "timeout-"+state, state, limit, says
+			for _, row := range g.Overdue(state, limit) { // the judge counts an existing row's wait only from the start of the watch
+				if !r.HasException(row.ID) {
+					r.Support, r.Broken = max(0, r.Support-1), r.Broken+1
+					r.Exceptions = append(r.Exceptions, row)
+				}
+			}
+			r.Exceptions = r.Exceptions[:min(len(r.Exceptions), mine.MaxExceptions)]
 			list = append(list, r)
 		}
 	}

@@ -244,3 +244,21 @@ func (s *Spec) setDraft(draft *mine.Draft) {
 	})
 	g.BrieflyTimed = slices.DeleteFunc(g.BrieflyTimed, func(state string) bool { return !guess.IsTimed(draft.Spec, state) })
 }
+
+// Unaccused returns the rows that seem stuck, although they break no time limit of the draft: their state's limit is left out, or is far
+// above the waits of the watch.
+func (s *Spec) Unaccused() (all []guess.Lingering) {
+	isLate := func(row mine.Exception, rules []mine.Rule) bool {
+		return slices.ContainsFunc(rules, func(r mine.Rule) bool { return r.Require == "" && r.HasException(row.ID) })
+	}
+	drafted := slices.Concat(s.Timeouts, s.Rules)
+	for _, l := range s.Guard.Lingering {
+		l.Rows = slices.DeleteFunc(slices.Clone(l.Rows), func(row mine.Exception) bool {
+			return isLate(row, drafted) || !l.IsUnusual && !isLate(row, s.Others)
+		})
+		if len(l.Rows) > 0 {
+			all = append(all, l)
+		}
+	}
+	return all
+}

@@ -182,19 +182,26 @@ func TestARuleThatWatchedInstancesBreakIsLeftOut(t *testing.T) {
 	}
 }
 
-func TestATimeoutThatAnAmendmentKeepsHasItsExceptions(t *testing.T) {
-	t.Parallel()
-	database, s := builds("updated_at")
+// amendedTimeout sets the timeout of working builds by hand, and returns what an amendment then says of it.
+func amendedTimeout(t *testing.T, database string, s *script, edited string) mine.Rule {
+	t.Helper()
 	p := &project{T: t, dir: &Dir{Path: t.TempDir()}}
 	_, r := s.watch(t, database, 2*time.Minute)
 	p.must(p.dir.Replace(r, guess.Options{}))
-	p.edit(p.dir.Spec("build"), "working: 30m", "working: 1m")
+	p.edit(p.dir.Spec("build"), "working: 30m", edited)
 	earlier, err := p.dir.Earlier()
 	p.must(err)
 	w, r := s.watch(t, database, 2*time.Minute)
 	_, err = earlier.Amend(t.Context(), w, r, guess.Options{})
 	p.must(err)
-	if got, _ := named(r.Specs[0].Timeouts, "timeout-working"); got.Timeout != time.Minute || got.Broken != 41 {
+	got, _ := named(r.Specs[0].Timeouts, "timeout-working")
+	return got
+}
+
+func TestATimeoutThatAnAmendmentKeepsHasItsExceptions(t *testing.T) {
+	t.Parallel()
+	database, s := builds("updated_at")
+	if got := amendedTimeout(t, database, s, "working: 1m"); got.Timeout != time.Minute || got.Broken != 41 {
 		t.Errorf("%d break the limit of %s", got.Broken, got.Timeout)
 	}
 }
@@ -279,5 +286,54 @@ func TestADeadlineOfAnExistingRowCountsFromItsStamp(t *testing.T) {
 	})
 	if err != nil || !opened.Equal(start.Add(-time.Second)) {
 		t.Errorf("the deadline counts from %s (%v):\n%s", opened, err, r.Mapping())
+	}
+}
+
+// The judge sees these rows wait only for the two minutes of the watch.
+func TestATimeoutThatAnAmendmentKeepsNamesTheRowsThatWereStuckBefore(t *testing.T) {
+	t.Parallel()
+	database, s := builds("updated_at")
+	if got := amendedTimeout(t, database, s, "working: 1h"); got.Broken != 1 || got.Exceptions[0].ID != "build-99" {
+		t.Errorf("%v break the limit of %s", got.Exceptions, got.Timeout)
+	}
+}
+
+func TestStuckRowsAreNamedIfNoLimitFindsThem(t *testing.T) {
+	t.Parallel()
+	stuck := fmt.Sprintf("+ 900 working %s %[1]s ", ago(50*time.Hour))
+	for name, c := range map[string]struct {
+		due, existing, watched string
+		lasted                 time.Duration
+		slow                   int
+		want                   []string
+	}{
+		"the limit finds it":          {"note_at", stuck + "-", "-", time.Second, 0, nil},
+		"old rows took a long time":   {"note_at", stuck + "-", "-", 40 * time.Hour, 0, []string{"build-900"}},
+		"the limit is left out":       {"note_at", stuck + "-", "-", time.Second, 20, []string{"build-900"}},
+		"watched rows stay there too": {"note_at", stuck + "-", "-", 40 * time.Hour, 40, nil},
+		"it is not due":               {"run_at", stuck + ago(-time.Hour), "NOW", time.Second, 0, nil},
+		"no row waits until then":     {"run_at", stuck + ago(-time.Hour), ago(-time.Hour), time.Second, 0, []string{"build-900"}},
+	} {
+		database := "builds: *id status:text created_at:time updated_at:time " + c.due + ":time?\n" + oldRows(600, "done @ @ -", 0, c.lasted)
+		s := new(script).each(1000, 110, 0, "+builds # working NOW NOW "+c.watched)
+		_, r := s.each(1000, 110-c.slow, time.Second, "builds # status=done updated_at=NOW").watch(t, database+c.existing, 5*time.Minute)
+		var got []string
+		for _, l := range r.Specs[0].Unaccused() {
+			for _, row := range l.Rows {
+				got = append(got, row.ID)
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: %v are named, want %v:\n%s", name, got, c.want, r.Specs[0].Text)
+		}
+	}
+}
+
+func TestAWaitThatOldRowsOnlyBoundIsShownAsSuch(t *testing.T) {
+	t.Parallel()
+	database, s := builds("status_changed_at")
+	_, r := s.watch(t, database, 2*time.Minute)
+	if text := string(r.Specs[0].Text); !strings.Contains(text, "In the watch, the longest was 1m30s.") {
+		t.Error(text)
 	}
 }

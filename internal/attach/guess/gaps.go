@@ -145,7 +145,7 @@ func (c coverage) addRule(g *Guard, r spec.Rule) {
 			c.add(d.of, valueRead, d.columns...)
 		}
 	}
-	for _, d := range g.dataIn(r, r.When+" "+r.Require) {
+	for _, d := range g.dataIn(r, r.When+" "+r.Require+" "+r.Within) {
 		switch {
 		case d.kind == typesv1.DataType_DATA_TYPE_BOOL:
 			c.addMark(d.of, d.columns[0])

@@ -42,6 +42,8 @@ type Guard struct {
 	Untimed []Untimed
 	// BrieflyTimed has the states whose time limits were learned from a few hours or less.
 	BrieflyTimed []string
+	// Lingering has an entry for each state for which a time limit was proposed.
+	Lingering []Lingering
 	// DeletedIn has the states in which a row may be deleted. It is nil for a child.
 	DeletedIn []string
 	// Changes counts the beginnings and the changes of state that were watched.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spexio/spex/internal/attach/invariant"
@@ -148,6 +149,9 @@ func (w *waits) spread() (median, usual, longest time.Duration) {
 
 // briefWarning stands beside a limit whose waits are brief evidence.
 const briefWarning = "Warning: most of these waits come from a few hours or less, as in a test run. Raise the limit if real work may wait longer."
+
+// boundWarning stands beside a limit that is far above the waits of the watch, of which it names the longest.
+const boundWarning = "That is from an old row, and may include its time in other states. In the watch, the longest was %s."
 
 // isBrief reports whether the ended waits come from a short time. Some old rows, or an earlier run of the same tests, change nothing.
 func (w *waits) isBrief() bool {
@@ -299,39 +303,94 @@ func (c *clock) timeout(state string, heldOut func(id string) bool) (h mine.Hint
 	if !slices.ContainsFunc(w.ended, func(one wait) bool { return c.now.Sub(one.began) >= h.Timeout }) {
 		return h, "the rows are too young to show how long it may take"
 	}
-	except := func(key, reason string) {
-		if !came[key] {
-			h.Broken++
-			h.Exceptions = append(h.Exceptions, mine.Exception{ID: c.Name + "-" + key, Existing: true, Reason: reason})
-		}
-	}
 	resting := 0
-	for _, key := range sortedKeys(w.open) {
-		age := c.now.Sub(w.open[key])
-		if w.open[key].IsZero() || age > max(usual, leastLimit) {
+	for _, since := range w.open {
+		if since.IsZero() || c.now.Sub(since) > max(usual, leastLimit) {
 			resting++
-		}
-		if !w.open[key].IsZero() && age > h.Timeout {
-			except(key, fmt.Sprintf("It has been in %q since %s.", state, w.open[key].UTC().Format(time.RFC3339)))
 		}
 	}
 	if few*resting > len(w.ended) {
 		return h, "many instances stay in the states that others leave"
 	}
+	maps.DeleteFunc(w.open, func(key string, _ time.Time) bool { return came[key] })
+	h.Exceptions = c.overdue(state, w.open, h.Timeout)
 	for _, one := range w.ended {
-		if one.lasted <= h.Timeout {
+		switch {
+		case one.lasted <= h.Timeout:
 			h.Support++
-		} else {
-			except(one.key, fmt.Sprintf("It was in %q for up to %s.", state, spec.FormatDuration(one.lasted.Round(time.Second))))
+		case !came[one.key]:
+			reason := fmt.Sprintf("It was in %q for up to %s.", state, spec.FormatDuration(one.lasted.Round(time.Second)))
+			h.Exceptions = append(h.Exceptions, mine.Exception{ID: c.Name + "-" + one.key, Existing: true, Reason: reason})
 		}
 	}
-	h.Exceptions = h.Exceptions[:min(len(h.Exceptions), mine.MaxExceptions)]
+	h.Broken = len(h.Exceptions)
+	h.Exceptions = h.Exceptions[:min(h.Broken, mine.MaxExceptions)]
 	if w.isBrief() {
 		h.Warning = briefWarning
+	}
+	if len(watched.ended) >= many && c.stamp[state] == "" && longest > max(leastLimit, 2*watchedLongest) {
+		h.Warning = strings.TrimSpace(fmt.Sprintf(boundWarning, spec.FormatDuration(watchedLongest.Round(time.Second))) + " " + h.Warning)
 	}
 	h.Counted = true
 	h.Description = fmt.Sprintf("A row of %s leaves %s within %s", c.Table.Name, state, spec.FormatDuration(h.Timeout))
 	return h, ""
+}
+
+// overdue returns the rows that have stayed in a state for longer than a limit. open has since when each has been there.
+func (c *clock) overdue(state string, open map[string]time.Time, limit time.Duration) (rows []mine.Exception) {
+	for _, key := range sortedKeys(open) {
+		if since := open[key]; !since.IsZero() && c.now.Sub(since) > limit {
+			reason := fmt.Sprintf("It has been in %q since %s.", state, since.UTC().Format(time.RFC3339))
+			rows = append(rows, mine.Exception{ID: c.Name + "-" + key, Existing: true, Reason: reason})
+		}
+	}
+	return rows
+}
+
+// Overdue returns the rows that break a timeout at the end of the watch, as far as their own times show.
+func (g *Guard) Overdue(state string, limit time.Duration) []mine.Exception {
+	if g.clock == nil {
+		return nil
+	}
+	return g.clock.overdue(state, g.clock.waitsIn(state).open, limit)
+}
+
+// Lingering has the rows that have been in a state for over a day, whatever its limit.
+type Lingering struct {
+	State string
+	Rows  []mine.Exception
+	// IsUnusual is set if the watch has seen many waits in the state, and nearly all of them end.
+	IsUnusual bool
+}
+
+// lingering counts a row's wait from its due time, unless the watched rows do not wait for that time.
+func (c *clock) lingering(state string, heldOut func(id string) bool) Lingering {
+	watched, came := c.ofWatch(state, heldOut)
+	_, _, longest := watched.spread()
+	isEarly := func(row schema.Row, at time.Time) bool { return sampledTime(row[c.due]).Sub(at) > sameTick }
+	leftEarly := where(c.seen.updates, func(u schema.Change) bool {
+		m := c.moveOf(u)
+		return m.from == state && m.to != state && !isCalledOff(m.to) && isEarly(u.Before, u.Time)
+	})
+	open, unfinished := map[string]time.Time{}, 0
+	for _, row := range where(c.seen.latest, func(row schema.Row) bool { return c.state.of(row) == state }) {
+		key := identity(c.Table, row)
+		since := sampledTime(row[cmp.Or(c.stamp[state], c.Since.Column)])
+		switch {
+		case came[key]:
+			unfinished++
+		case since.IsZero():
+		case len(leftEarly) >= many:
+			open[key] = since
+		default:
+			open[key] = c.began(row, state)
+		}
+	}
+	return Lingering{
+		State:     state,
+		Rows:      c.overdue(state, open, max(24*time.Hour, 2*longest)),
+		IsUnusual: len(came) >= many && 10*unfinished <= len(came),
+	}
 }
 
 // addWaits gives a timeout to each state that instances leave in time.
@@ -349,8 +408,11 @@ func (gs *Guards) addWaits(g *Guard, u usage, heldOut func(id string) bool) {
 	g.clock = c
 	for _, state := range states {
 		h, why := c.timeout(state, heldOut)
-		if h.Warning != "" {
+		if strings.Contains(h.Warning, briefWarning) {
 			g.BrieflyTimed = append(g.BrieflyTimed, state)
+		}
+		if why == "" {
+			g.Lingering = append(g.Lingering, c.lingering(state, heldOut))
 		}
 		switch {
 		case why != "":

@@ -87,5 +87,5 @@ func (c *candidate) hintGrade() grade {
 
 // hasCounted reports whether the evidence that came with a hint has all that an instance could add.
 func (h *Hint) hasCounted(in *Instance) bool {
-	return h.Counted && (in.Bare() || slices.ContainsFunc(h.Exceptions, func(e Exception) bool { return e.ID == in.ID }))
+	return h.Counted && (in.Bare() || h.HasException(in.ID))
 }

@@ -77,6 +77,11 @@ type Rule struct {
 	Exceptions []Exception
 }
 
+// HasException reports whether an instance is among the Exceptions.
+func (r Rule) HasException(id string) bool {
+	return slices.ContainsFunc(r.Exceptions, func(e Exception) bool { return e.ID == id })
+}
+
 // Exception is an instance that breaks a rule.
 type Exception struct {
 	ID string

@@ -38,7 +38,7 @@ func (c *candidate) settle(parts []*evidence) {
 	if h := c.hint; h != nil && h.Counted {
 		sum.support, sum.waits = h.Support, nil
 		sum.broken += h.Broken
-		sum.exceptions = append(sum.exceptions, h.Exceptions...)
+		sum.exceptions = slices.Concat(h.Exceptions, sum.exceptions)
 	}
 	c.watched, c.brokenInWatch = sum.watched, sum.brokenInWatch
 	c.Support, c.Broken, c.Unchecked = sum.support, sum.broken, sum.unchecked

@@ -87,7 +87,8 @@ No rule sums or counts rows that several instances share, such as products. A ma
 Django's content types has their ids, so attach again for a database with other ids.
 
 A state gets a time limit once 30 waits in it have ended, unless many rows rest there. The
-limit is twice the longest usual wait, and at least a minute.
+limit is twice the longest usual wait, and at least a minute. An old row may show only how long
+several states took together. If a column says when work is due, the limit counts from then.
 
 The sample has up to 2,000 rows with all their children; half are those with the highest keys.
 A child table of over 64 MB needs an index on its key, or the sample leaves it out. The watch

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/attach/guess"
+	"github.com/spexio/spex/internal/logs/mine"
 )
 
 type sentences []string
@@ -45,6 +46,13 @@ func (r *result) warnings() (notes sentences) {
 	}
 	if off > 0 {
 		notes.add("%s had no room, and will not be checked.", cli.Plural(off, "rule"))
+	}
+	for _, s := range r.Specs {
+		for _, l := range s.Unaccused() {
+			ids := cli.MapSlice(l.Rows, func(row mine.Exception) string { return row.ID })
+			notes.add("Warning: these rows have been in %s for over a day, and no limit finds them: %s. Set a timeout if they are stuck.",
+				l.State, shortList(ids))
+		}
 	}
 	for _, g := range r.All {
 		if len(g.BrieflyTimed) > 0 {
