@@ -161,7 +161,7 @@ func TestPostgresStartsAfterARestoreOfSpex(t *testing.T) {
 	d.wantHistories("map[1:[unpaid paid shipped] 3:[unpaid]]")
 	// This run has no gap. The list of deviations still has that of the last one.
 	ingest.end(syscall.SIGTERM)
-	if own, list, _ := strings.Cut(ingest.output(), "with all earlier steps"); strings.Contains(own, "gap") || !strings.Contains(list, "has had 1 gap") {
+	if own, list, _ := strings.Cut(ingest.output(), "with all earlier steps"); strings.Contains(own, "gap") || !strings.Contains(list, " 1 gap ") {
 		t.Error(ingest.output())
 	}
 }
