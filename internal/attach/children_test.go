@@ -1,11 +1,13 @@
 package attach
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/testkit/tables"
@@ -53,8 +55,85 @@ func TestARowThatCameAfterACancellationIsAllowed(t *testing.T) {
 	t.Parallel()
 	app := trips("cancelled")
 	r := app.attach(t, app.traffic(t, 60)+app.life(t, "book cancel try decline"))
-	if app.flagged(t, r, app.life(t, "book cancel try decline")) > 0 || len(r.Specs[0].Others) > 0 {
+	if app.flagged(t, r, app.life(t, "book cancel try decline")) > 0 || leftOut(r) != "charge-too-late 1" {
 		t.Errorf("%s", r.Specs[0].Text)
+	}
+}
+
+// leftOut returns the rules that are only comments, each with the number of instances that break it.
+func leftOut(r *Result) string {
+	var names []string
+	for _, other := range r.Specs[0].Others {
+		names = append(names, fmt.Sprint(other.Name, " ", other.Broken))
+	}
+	return strings.Join(names, ", ")
+}
+
+// rentals have payments of two kinds, and payouts. Only the name of a column says whether it dates the state, or the creation of a row.
+func rentals(since, created string) *application {
+	before, during, after := ago(9*time.Hour), ago(8*time.Hour), ago(7*time.Hour)
+	return &application{
+		db: tables.New(fmt.Sprintf(`rentals: *id status:text total %s:time
+			payments: *id rental_id>rentals kind:text amount %[2]s:time
+			payouts: *id rental_id>rentals amount %[2]s:time`, since, created)),
+		transactions: map[string]string{
+			"book":        "+rentals # booked {a} " + before,
+			"charge":      "+payments #1 # charge {a} " + before,
+			"charge_late": "+payments #2 # charge {a} " + after,
+			"refund":      "+payments #3 # refund {a} " + after,
+			"discount":    "+payouts #1 # {b} " + before,
+			"pay_out":     "+payouts #2 # {a} " + after,
+			"finish":      "rentals # status=done " + since + "=" + during,
+			"cancel":      "rentals # status=cancelled " + since + "=" + during,
+		},
+		lists:  map[string][]string{"healthy": {"book charge finish", "book charge discount finish", "book cancel", "book charge cancel"}},
+		random: rand.New(rand.NewPCG(1, 1)),
+	}
+}
+
+func (app *application) repeat(t *testing.T, times int, life string) (text string) {
+	for range times {
+		text += app.life(t, life)
+	}
+	return text
+}
+
+func TestExistingRowsShowWhatComesLongAfterACancellation(t *testing.T) {
+	t.Parallel()
+	for _, c := range [][2]string{{"status_changed_at", "created_at"}, {"updated_at", "created_at"}, {"status_changed_at", "value_date"}} {
+		app := rentals(c[0], c[1])
+		app.allRules = true
+		app.db.Watch(app.repeat(t, 15, "book charge cancel pay_out"))
+		r := app.attach(t, app.traffic(t, 140))
+		if app.flagged(t, r, app.life(t, "book charge cancel pay_out")) > 0 || leftOut(r) != "" {
+			t.Errorf("%v: %s", c, r.Specs[0].Text)
+		}
+		if app.flagged(t, r, app.life(t, "book cancel charge_late")) == 0 {
+			t.Errorf("%v: a late charge passes:\n%s", c, rulesOf(r))
+		}
+	}
+}
+
+func TestAKindThatNeverFollowedACancellationIsForbidden(t *testing.T) {
+	t.Parallel()
+	app := rentals("status_changed_at", "created_at")
+	app.lists["healthy"][3] = "book charge cancel refund"
+	r := app.attach(t, app.traffic(t, 60))
+	if app.flagged(t, r, app.traffic(t, 30)) > 0 || app.flagged(t, r, app.life(t, "book cancel charge_late")) == 0 || leftOut(r) != "" {
+		t.Errorf("%s", r.Specs[0].Text)
+	}
+}
+
+func TestAFewLateRowsLeaveTheRuleOutAndNameIt(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ existing, watched int }{{0, 4}, {3, 0}, {3, 4}} {
+		app := rentals("status_changed_at", "created_at")
+		app.db.Watch(app.repeat(t, c.existing, "book cancel charge_late"))
+		r := app.attach(t, app.traffic(t, 60)+app.repeat(t, c.watched, "book cancel charge_late"))
+		want := fmt.Sprint("payment-too-late ", c.existing+c.watched)
+		if leftOut(r) != want || app.flagged(t, r, app.life(t, "book cancel charge_late")) > 0 {
+			t.Errorf("%v: %s", c, r.Specs[0].Text)
+		}
 	}
 }
 
@@ -85,6 +164,7 @@ func TestGapsNameTheStatesInWhichNoRuleLooksAtAChild(t *testing.T) {
 		"booked":                          atCommit(`state != "booked"`, some),
 		"":                                atCommit("", "sum.add_charge.amount <= 9"),
 		"booked confirmed":                {Actions: []string{"add_charge"}, Require: `state in ["booked", "confirmed"]`},
+		"cancelled done":                  atCommit(`state in ["booked", "confirmed"] && `+some, "sum.add_charge.amount == 9"),
 		"booked cancelled confirmed done": atCommit("", "count.remove_charge == 0"),
 	} {
 		s.Rules = []spec.Rule{rule}

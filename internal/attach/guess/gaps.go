@@ -234,10 +234,14 @@ func (g *Guard) uncheckedStates(child *Node, s *spec.Specification) []string {
 	all := g.statesIn(s)
 	unchecked := all
 	for _, t := range where(g.tallies, func(t *tally) bool { return t.of == child && t.differsIn == "" }) {
+		hasRows := field("count", t.add()) + " - " + field("count", t.remove()) + " != 0"
 		for _, r := range s.Rules {
+			// A rule that applies only if there are rows looks at them whenever there is something to look at.
+			terms := compile.Conditions(r.When)
+			looks := mentions(r.Require, t.add()) || slices.Contains(terms, hasRows)
 			switch {
-			case slices.Contains(r.Actions, commitAction) && mentions(r.Require, t.add()):
-				unchecked = without(unchecked, statesWhere(r.When, all))
+			case slices.Contains(r.Actions, commitAction) && looks:
+				unchecked = without(unchecked, statesWhere(strings.Join(without(terms, []string{hasRows}), " && "), all))
 			case slices.Contains(r.Actions, t.add()) && stateTest.MatchString(r.Require):
 				unchecked = without(unchecked, without(statesWhere(r.When, all), statesWhere(r.Require, all)))
 			}

@@ -109,7 +109,7 @@ func (p *Plan) Guards(c Choice) *Guards {
 		findings := gs.findings(g, c.HeldOut)
 		limits := slices.Concat(n.counterLimits(u, c.HeldOut), n.editLimits(u, c.HeldOut))
 		for _, t := range p.baseTallies(n) {
-			limits = append(limits, t.rowLimits(u)...)
+			limits = append(limits, t.rowLimits(u, c.HeldOut)...)
 			if c.All || p.isForced(t.of) {
 				g.addTally(t)
 			}

@@ -22,6 +22,8 @@ type limit struct {
 	within, entering []string
 	// cancellations, unless it is nil, has all the states that forbid it. A state that nobody has seen yet is then allowed.
 	cancellations []string
+	// breach is nil unless some instances got rows in the states of cancellations.
+	breach *breach
 	// isSeen is set if a column changed in the watch.
 	isSeen bool
 	// counts is set if it only says that a column rises by 1 on the way into the state of entering.
@@ -102,13 +104,13 @@ func (n *Node) fixedKind() *axis {
 }
 
 // rowLimits returns one for the rows of a tally that come, and one for those that go.
-func (t *tally) rowLimits(u usage) (limits []*limit) {
+func (t *tally) rowLimits(u usage, heldOut func(id string) bool) (limits []*limit) {
 	if t.of.uncounted != "" {
 		return nil
 	}
 	for _, action := range []string{t.add(), t.remove()} {
 		l := &limit{tally: t, adds: action == t.add(), removes: action == t.remove()}
-		l.within = where(u.states, func(state string) bool { return !t.isForbidden(action, state, u) })
+		l.within = where(u.states, func(state string) bool { return !t.isForbidden(action, state, u, heldOut) })
 		mayBeNever := l.removes && len(t.of.Table.Key) > 0
 		if len(l.within) < len(u.states) && (len(l.within) > 0 || mayBeNever) {
 			limits = append(limits, l)
@@ -117,7 +119,7 @@ func (t *tally) rowLimits(u usage) (limits []*limit) {
 	return limits
 }
 
-func (t *tally) isForbidden(action, state string, u usage) bool {
+func (t *tally) isForbidden(action, state string, u usage, heldOut func(id string) bool) bool {
 	n := t.of
 	here, anywhere := u.times(state, action)
 	if n.isLine() { // where lines come, they may go
@@ -130,62 +132,15 @@ func (t *tally) isForbidden(action, state string, u usage) bool {
 	case action == t.remove() && mayGo:
 		return false
 	case action == t.add() && !n.isLine():
+		if a := t.arrivalsIn(state, heldOut); a.cameBefore() || a.seemsLate() { // rows may come later than a watch lasts
+			return false
+		}
 		isShown := u.entered[state] >= 2*few
 		mayReturn := refundWords.in(n.Table.Name) || len(n.parts()) > 1
 		isTooLate := endedWords.in(state) && (!mayReturn || isShown)
 		return anywhere >= many && isShown || isTooLate
 	}
 	return u.isFirmlyAbsent(state, anywhere, n.isLine())
-}
-
-// aftermathWords name the children whose rows are meant to follow a cancellation, even if the watch has seen none do so.
-var aftermathWords = vocabularyOf("refund chargeback return reversal note memo")
-
-// withLateRows adds to some limits one for each child that got no new row after a cancellation. No damage can earn it a place, since
-// damages repeat only what an instance has done, and a cancelled one may never have had such a row.
-func (p *Plan) withLateRows(n *Node, u usage, heldOut func(id string) bool, limits []*limit) []*limit {
-	for _, t := range p.baseTallies(n) {
-		if t.of.uncounted != "" || aftermathWords.in(t.of.Table.Name) {
-			continue
-		}
-		isWhole := func(o *tally) bool { return o.of == t.of && o.states == nil && o.kind == "" }
-		if whole := where(n.measured.tallies, isWhole); len(whole) > 0 { // a row is new in whichever state it begins
-			t = whole[0]
-		}
-		states := t.closedStates(u, heldOut)
-		covers := func(l *limit) bool { return l.tally == t && l.adds && slices.Equal(without(states, l.within), states) }
-		if len(states) > 0 && !slices.ContainsFunc(limits, covers) {
-			limits = append(limits, &limit{tally: t, adds: true, within: without(u.states, states), cancellations: states})
-		}
-	}
-	return limits
-}
-
-// closedStates returns the cancellations in which no row came, while some came elsewhere. Whatever its name, an end other than the
-// usual one counts as a cancellation, unless rows come after some end.
-func (t *tally) closedStates(u usage, heldOut func(id string) bool) []string {
-	var came []string
-	for id, life := range t.owner.measured.taken {
-		before := &family{}
-		for _, m := range life {
-			if m.Watched && !heldOut(id) && !slices.Contains(came, m.State) && t.hasMore(m.family, before) {
-				came = append(came, m.State)
-			}
-			before = m.family
-		}
-	}
-	ends := where(u.states, u.isFinal)
-	comeLate := len(without(ends, came)) < len(ends)
-	return where(without(u.states, came), func(state string) bool {
-		isShown := u.entered[state] >= 2*few
-		mayReturn := len(t.of.parts()) > 1 // one kind of rows may be refunds
-		isNamed := endedWords.in(state) && u.entered[state] > 0 && (!mayReturn || isShown)
-		isRarer := slices.ContainsFunc(ends, func(end string) bool { return u.entered[end] > u.entered[state] })
-		isOtherEnd := u.isFinal(state) && isRarer && !soundsDone(state)
-		mayBeRetried := vocabularyOf("failed error").in(state)
-		isCancellation := isNamed || isOtherEnd && isShown && !comeLate
-		return isCancellation && !mayBeRetried && len(came) > 0
-	})
 }
 
 // takesBack reports whether rows are known to stop counting.
@@ -285,7 +240,7 @@ func (l *limit) rule(n *Node) proposal {
 	r.Description = fmt.Sprintf("%s are %s only in %s", subject, strings.Join(verbs, ", "), strings.Join(l.within, " or "))
 	switch {
 	case l.cancellations != nil:
-		r.Name = t.of.Name + TooLate
+		r.Name = strings.TrimPrefix(plain(t.kind)+"_"+t.of.Name, "_") + TooLate
 		r.Require = invariant.NotAmong("state", l.cancellations)
 		r.Description = subject + " are not added in " + strings.Join(l.cancellations, " or ")
 	case len(l.within) == 0: // a rule on the action itself could never hold
@@ -293,7 +248,11 @@ func (l *limit) rule(n *Node) proposal {
 		r.Require = field("count", t.remove()) + " == 0"
 		r.Description = subject + " are never changed or removed"
 	}
-	return proposal{Hint: mine.Hint{Rule: mine.Rule{Rule: r}}, tallies: []*tally{t}}
+	p := proposal{Hint: mine.Hint{Rule: mine.Rule{Rule: r}}, tallies: []*tally{t}}
+	if l.breach != nil {
+		l.breach.leaveOut(&p.Hint, t.of)
+	}
+	return p
 }
 
 // editRule compares the step of a row with the one before it. Each has all values and the state of one change, so the order of the

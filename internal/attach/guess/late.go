@@ -1,0 +1,226 @@
+package guess
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/spexio/spex/internal/logs/mine"
+)
+
+// aftermathWords name the children and the kinds of rows that are meant to follow a cancellation, even if no row shows that.
+var aftermathWords = vocabularyOf("refund chargeback return reversal note memo")
+
+// Late rows are a habit of the application if more than one in habitOneIn instances get them. Among existing instances, they are
+// exceptions up to one in exceptionOneIn.
+const habitOneIn, exceptionOneIn = 4, 30
+
+// arrivals is what the instances show of the rows of a tally in one state.
+type arrivals struct {
+	// watched counts the instances that entered the state in the watch, and watchedWithRows those that had rows then.
+	watched, watchedWithRows int
+	// onEntry counts the watched instances that got a row together with the state, and afterEntry those that got one later.
+	onEntry, afterEntry int
+	// existing counts the instances that were found in the state, and existingWithRows those that had rows.
+	existing, existingWithRows int
+	// late has the existing instances with a row that is younger than their state.
+	late []string
+	// undated counts the existing instances with rows whose times cannot show that they are older than the state.
+	undated int
+	// isHome is set if most existing instances with rows are in this state, and have rows far more often than the others.
+	isHome bool
+}
+
+func (a arrivals) cameInWatch() bool { return a.onEntry+a.afterEntry > 0 }
+
+// cameBefore reports whether the times of the existing rows show more than rare exceptions.
+func (a arrivals) cameBefore() bool { return len(a.late) > max(1, a.existingWithRows/exceptionOneIn) }
+
+// seemsLate reports whether existing rows without telling times seem to have followed the state, later than the watch can show.
+func (a arrivals) seemsLate() bool {
+	isUnexplained := a.watched > 0 && a.watchedWithRows == 0 && a.undated >= few
+	return a.undated > 1 && a.isHome || isUnexplained
+}
+
+// belong reports whether rows plainly belong in the state, so that nobody needs to be told of them.
+func (a arrivals) belong() bool {
+	isHabit := func(late, all int) bool { return late >= few && late*habitOneIn > all }
+	isOften := isHabit(a.afterEntry, a.watched) || isHabit(len(a.late), a.existing)
+	isOnlyWay := a.cameBefore() && 2*len(a.late) > a.existingWithRows
+	return a.onEntry > 0 || isOften || isOnlyWay || a.seemsLate()
+}
+
+func (t *tally) arrivalsIn(state string, heldOut func(id string) bool) (a arrivals) {
+	measured := t.owner.measured
+	since, isExact := t.owner.entryTime(state)
+	others, othersWithRows := 0, 0
+	for _, id := range measured.ids {
+		if heldOut(id) {
+			continue
+		}
+		before, isLate := &family{}, false
+		for _, m := range measured.taken[id] {
+			hasRows := slices.ContainsFunc(m.family.below[t.of], t.counts)
+			switch {
+			case !m.Watched && m.State != state:
+				others++
+				othersWithRows += oneIf(hasRows)
+			case !m.Watched:
+				isYounger, isDated := t.hasYoungerRow(m.family, since)
+				a.existing++
+				a.existingWithRows += oneIf(hasRows)
+				a.undated += oneIf(hasRows && !(isDated && isExact))
+				if isYounger {
+					a.late = append(a.late, id)
+				}
+			case m.State != state:
+			case before.head == nil || before.state != state:
+				a.watched++
+				a.watchedWithRows += oneIf(hasRows)
+				a.onEntry += oneIf(t.hasMore(m.family, before))
+			default:
+				isLate = isLate || t.hasMore(m.family, before)
+			}
+			before = m.family
+		}
+		a.afterEntry += oneIf(isLate)
+	}
+	a.isHome = a.existingWithRows > othersWithRows && a.existingWithRows*others > 2*othersWithRows*a.existing
+	return a
+}
+
+func oneIf(condition bool) int {
+	if condition {
+		return 1
+	}
+	return 0
+}
+
+// entryTime returns the column that tells when a row entered a state, or "". A column such as updated_at is not exact: it may be later.
+func (n *Node) entryTime(state string) (column string, isExact bool) {
+	if named := timesNamed(n.Table, words(state), ""); len(named) > 0 {
+		return named[0], true
+	}
+	return n.Since.Column, !slices.Contains(timesNamed(n.Table, changeWords, ""), n.Since.Column)
+}
+
+// hasYoungerRow reports whether a row was created after the time in a column of the instance, and whether all of those times are known.
+func (t *tally) hasYoungerRow(f *family, since string) (isYounger, isDated bool) {
+	creation := timesNamed(t.of.Table, creationWords, "")
+	entered := sampledTime(f.head.values[since])
+	if len(creation) == 0 || entered.IsZero() || t.of.Table.Column(creation[0]).Kind != t.owner.Table.Column(since).Kind {
+		return false, false
+	}
+	isDated = true
+	for _, r := range where(f.below[t.of], t.counts) {
+		created := sampledTime(r.values[creation[0]])
+		isYounger = isYounger || created.After(entered)
+		isDated = isDated && !created.IsZero()
+	}
+	return isYounger, isDated
+}
+
+// withLateRows adds to some limits those that forbid new rows of a child after a cancellation. No damage can earn them a place, since
+// damages repeat only what an instance has done, and a cancelled one may never have had such a row.
+func (p *Plan) withLateRows(n *Node, u usage, heldOut func(id string) bool, limits []*limit) []*limit {
+	for _, base := range p.baseTallies(n) {
+		if base.of.uncounted != "" || aftermathWords.in(base.of.Table.Name) {
+			continue
+		}
+		for _, l := range base.lateLimitsOfChild(u, heldOut) {
+			covers := func(o *limit) bool {
+				isWider := o.tally == l.tally || o.tally == base && base.states == nil
+				return isWider && o.adds && slices.Equal(without(l.cancellations, o.within), l.cancellations)
+			}
+			if !slices.ContainsFunc(limits, covers) {
+				limits = append(limits, l)
+			}
+		}
+	}
+	return limits
+}
+
+// lateLimitsOfChild returns the limits of all rows of a child, or those of each kind if some kind may follow a cancellation.
+func (t *tally) lateLimitsOfChild(u usage, heldOut func(id string) bool) (limits []*limit) {
+	all := where(t.owner.measured.tallies, func(o *tally) bool { return o.of == t.of })
+	// A row is new in whichever state it begins.
+	if whole := where(all, func(o *tally) bool { return o.states == nil && o.kind == "" }); len(whole) > 0 {
+		t = whole[0]
+	}
+	kinds := where(all, func(o *tally) bool {
+		return o.kind != "" && !o.incidental && (o.states == nil || slices.Equal(o.states, t.of.fates.live()))
+	})
+	isAftermath := func(o *tally) bool { return aftermathWords.in(o.kind) }
+	limits = t.lateLimits(u, heldOut)
+	isClosed := len(limits) == 1 && limits[0].breach == nil && !slices.ContainsFunc(kinds, isAftermath)
+	if isClosed || len(kinds) == 0 {
+		return limits
+	}
+	limits = nil
+	for _, kind := range slices.DeleteFunc(kinds, isAftermath) {
+		limits = append(limits, kind.lateLimits(u, heldOut)...)
+	}
+	return limits
+}
+
+// lateLimits returns one for the cancellations in which no row came, and a broken one for those in which a few did. It returns none
+// unless rows came elsewhere. Whatever its name, an end other than the usual one counts as a cancellation, unless rows come after
+// another end.
+func (t *tally) lateLimits(u usage, heldOut func(id string) bool) (limits []*limit) {
+	in := map[string]arrivals{}
+	for _, state := range u.states {
+		in[state] = t.arrivalsIn(state, heldOut)
+	}
+	ends := where(u.states, u.isFinal)
+	closed, broken := &limit{tally: t, adds: true}, &limit{tally: t, adds: true, breach: &breach{}}
+	for _, state := range u.states {
+		came := where(u.states, func(other string) bool { return other != state && in[other].cameInWatch() })
+		comeLate := len(without(ends, came)) < len(ends)
+		isShown := u.entered[state] >= 2*few
+		mayReturn := len(t.of.parts()) > 1 && !paidWords.in(t.kind) // one kind of rows may be refunds
+		isNamed := endedWords.in(state) && u.entered[state] > 0 && (!mayReturn || isShown)
+		isRarer := slices.ContainsFunc(ends, func(end string) bool { return u.entered[end] > u.entered[state] })
+		isOtherEnd := u.isFinal(state) && isRarer && !soundsDone(state)
+		mayBeRetried := vocabularyOf("failed error").in(state)
+		isCancellation := (isNamed || isOtherEnd && isShown && !comeLate) && !mayBeRetried
+		switch a := in[state]; {
+		case !isCancellation || len(came) == 0 || a.belong():
+		case a.cameInWatch() || a.cameBefore():
+			broken.cancellations = append(broken.cancellations, state)
+			broken.breach.late = append(broken.breach.late, a.late...)
+		default:
+			closed.cancellations = append(closed.cancellations, state)
+		}
+	}
+	for id, life := range t.owner.measured.taken {
+		hasRows := slices.ContainsFunc(life[0].family.below[t.of], t.counts)
+		broken.breach.inTime += oneIf(hasRows && !heldOut(id) && !slices.Contains(broken.breach.late, id))
+	}
+	for _, l := range []*limit{closed, broken} {
+		if l.cancellations != nil {
+			l.within = without(u.states, l.cancellations)
+			limits = append(limits, l)
+		}
+	}
+	return limits
+}
+
+// A breach marks a limit that some instances break. They may be faults or a rare right way, so the rule is named and left out.
+type breach struct {
+	// late has the existing instances that break it, and inTime counts the others that were found with rows.
+	late   []string
+	inTime int
+}
+
+// leaveOut keeps a hint from becoming a rule. The judge finds the watched instances that break it, but cannot date existing rows.
+func (b *breach) leaveOut(h *mine.Hint, child *Node) {
+	h.Needs = math.MaxInt
+	if len(b.late) == 0 {
+		return
+	}
+	h.Counted, h.Support, h.Broken = true, b.inTime, len(b.late)
+	reason := fmt.Sprintf("A row of %s was created after it had entered its state.", child.Table.Name)
+	for _, id := range b.late[:min(len(b.late), mine.MaxExceptions)] {
+		h.Exceptions = append(h.Exceptions, mine.Exception{ID: id, Existing: true, Reason: reason})
+	}
+}
