@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/sorted"
@@ -54,7 +55,7 @@ type highWaterMark struct {
 	namespace string
 	// group says for which identifiers the mark counts: for those that hash to this number (groupOf), or for all if it is 0 or anyGroup.
 	group uint32
-	judge.SourcePosition
+	positions.SourcePosition
 }
 
 func (m *highWaterMark) less(o *highWaterMark) bool {
@@ -70,14 +71,14 @@ func (m *highWaterMark) record() *statev1.Record {
 
 // find returns a high-water mark of a group of identifiers that lies at or after the position p in the same source, or nil. If p has no
 // specification, the marks of all specifications count.
-func (ms *highWaterMarks) find(namespace string, group uint32, p judge.SourcePosition) *highWaterMark {
+func (ms *highWaterMarks) find(namespace string, group uint32, p positions.SourcePosition) *highWaterMark {
 	if ms.tree.Len() == 0 {
 		return nil
 	}
 	m, ok := ms.tree.From(&highWaterMark{
 		namespace:      namespace,
 		group:          group,
-		SourcePosition: judge.SourcePosition{SourceSpecKey: judge.SourceSpecKey{Source: p.Source}},
+		SourcePosition: positions.SourcePosition{SourceSpecKey: positions.SourceSpecKey{Source: p.Source}},
 	})
 	for ; ok && m.namespace == namespace && m.Source == p.Source && m.group == group; m, ok = ms.tree.After(m) {
 		if (m.Spec == p.Spec || m.Spec == "" || p.Spec == "") && m.Covers(p) {
@@ -89,7 +90,7 @@ func (ms *highWaterMarks) find(namespace string, group uint32, p judge.SourcePos
 
 // absorb raises the high-water marks of a group of identifiers to the global positions in list, which the identifier key is about to lose.
 // Of the details of how each position was read, the marks keep only which mapping has read it.
-func (ms *highWaterMarks) absorb(key Key, group uint32, list []judge.SourcePosition, level uint32) {
+func (ms *highWaterMarks) absorb(key Key, group uint32, list []positions.SourcePosition, level uint32) {
 	for _, p := range list {
 		if !p.Global {
 			continue
@@ -103,7 +104,7 @@ func (ms *highWaterMarks) absorb(key Key, group uint32, list []judge.SourcePosit
 
 // restore adds a high-water mark that was stored in a shard's snapshot or in a backup.
 func (ms *highWaterMarks) restore(r *statev1.SourceRecord, level uint32) {
-	ms.add(highWaterMark{namespace: r.GetNamespace(), group: r.GetGroup(), SourcePosition: restorePosition(r.GetPassed())}, level)
+	ms.add(highWaterMark{namespace: r.GetNamespace(), group: r.GetGroup(), SourcePosition: positions.Restore(r.GetPassed())}, level)
 }
 
 // add stores the high-water mark m, or raises the existing one to it. If the shard then has too many marks, it evicts the oldest.
@@ -181,7 +182,7 @@ func (ms *highWaterMarks) addErased(key Key, rec *judge.InstanceRecord, now int6
 	m := highWaterMark{
 		namespace:      key.Namespace,
 		group:          groupOf(key),
-		SourcePosition: judge.SourcePosition{SourceSpecKey: judge.SourceSpecKey{Source: anySource}, Time: now},
+		SourcePosition: positions.SourcePosition{SourceSpecKey: positions.SourceSpecKey{Source: anySource}, Time: now},
 	}
 	ms.add(m, level)
 	if rec == nil {
@@ -190,7 +191,7 @@ func (ms *highWaterMarks) addErased(key Key, rec *judge.InstanceRecord, now int6
 	for _, p := range rec.Positions.All() {
 		if !p.Global && p.Read != nil {
 			latest := min(p.Time+rules.Skew, now) // the clock of the source may be ahead
-			m.SourcePosition = judge.SourcePosition{SourceSpecKey: p.SourceSpecKey, Major: p.Major, Minor: p.Minor, Time: latest}
+			m.SourcePosition = positions.SourcePosition{SourceSpecKey: p.SourceSpecKey, Major: p.Major, Minor: p.Minor, Time: latest}
 			ms.add(m, level)
 		}
 	}
@@ -202,7 +203,7 @@ func (ms *highWaterMarks) mayBeErased(key Key, c *statev1.Step) bool {
 	if ms.tree.Len() == 0 || o.GetReading() == nil || o.GetPosition() == nil {
 		return false
 	}
-	at := positionOf(dedupePosition(o), o.GetSpec(), 0)
+	at := positions.OfObservation(o, o.GetSpec(), 0)
 	happenedBy := func(m *highWaterMark) bool { return c.GetEventTime() != 0 && c.GetEventTime() <= m.Time }
 	for _, group := range [...]uint32{groupOf(key), anyGroup} {
 		if m := ms.find(key.Namespace, group, at); m != nil && (at.Global || happenedBy(m)) {
@@ -211,7 +212,7 @@ func (ms *highWaterMarks) mayBeErased(key Key, c *statev1.Step) bool {
 		if o.GetReading().GetAgain() == 0 {
 			continue
 		}
-		erasure := ms.find(key.Namespace, group, judge.SourcePosition{SourceSpecKey: judge.SourceSpecKey{Source: anySource}})
+		erasure := ms.find(key.Namespace, group, positions.SourcePosition{SourceSpecKey: positions.SourceSpecKey{Source: anySource}})
 		readLongAgo := at.Global && ms.find(key.Namespace, 0, at) != nil
 		if erasure != nil && (readLongAgo || happenedBy(erasure)) {
 			return true

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/impact"
@@ -90,7 +91,7 @@ type InstanceView struct {
 	// version is the present version of the instance. After a migration, versionSpans says which version has judged which steps.
 	version      *judge.SpecVersionState
 	versionSpans judge.VersionSpans
-	positions    *judge.SourcePositions
+	positions    *positions.SourcePositions
 	// rows has the keys of the database rows that belong to the instance, and the ids of the instances that its steps name as related.
 	rows       rows.Keys
 	deviations *statev1.Involvements

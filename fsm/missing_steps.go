@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -523,7 +524,7 @@ func (m missingStepRecorder) applySkipped(key Key, rec *judge.InstanceRecord, c 
 	m.dropSkippedBeforeInit(rec, c)
 	if rec == nil || findSkipped(*rec.MissingSteps(), c) < 0 {
 		// The steps of one source record are numbered in a few bits of the position. The highest number stands for any number of steps.
-		several := c.GetObservation().GetPosition().GetMinor()&judge.EntryBits == judge.EntryBits
+		several := c.GetObservation().GetPosition().GetMinor()&positions.EntryBits == positions.EntryBits
 		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Skipped, arrived: m.entry.Now, several: several})
 		m.entry.Now++ // steps without event times are dated by this clock, and the next one must come after the missing step
 	}
@@ -545,7 +546,7 @@ func (m missingStepRecorder) reingestReplaces(rec *judge.InstanceRecord, c *stat
 // seen neither its position nor a copy of its event.
 func (m missingStepRecorder) isUnread(key Key, rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
-	last, read := m.shard.lookUpPosition(key, rec, o, dedupePosition(o))
+	last, read := m.shard.lookUpPosition(key, rec, o, positions.ForDedupe(o))
 	if read != positionUnread && last.SkippedRangeOf(o.GetPosition().GetMajor()) < 0 {
 		return false
 	}
@@ -593,7 +594,7 @@ func findSkipped(all missingstep.Steps, c *statev1.Step) int {
 	if o == nil || !all.Has(missingstep.Skipped) {
 		return -1
 	}
-	hash, at := skippedHash(c), dedupePosition(o)
+	hash, at := skippedHash(c), positions.ForDedupe(o)
 	return slices.IndexFunc(all, func(m *statev1.MissingStep) bool {
 		if m.Reason != missingstep.Skipped || m.Request == 0 {
 			return false
@@ -611,7 +612,7 @@ func findSkipped(all missingstep.Steps, c *statev1.Step) int {
 // makes of it. It reports false if either is nil.
 func sameSourceRecord(a, b *typesv1.Position) bool {
 	sameMajor := a != nil && b != nil && a.Major == b.Major
-	return sameMajor && a.Minor|judge.EntryBits == b.Minor|judge.EntryBits && a.Source == b.Source
+	return sameMajor && a.Minor|positions.EntryBits == b.Minor|positions.EntryBits && a.Source == b.Source
 }
 
 // liesBefore reports whether m, the missing step of a source record that spex ingest could not map, comes before the given position in the
@@ -620,7 +621,7 @@ func liesBefore(m *statev1.MissingStep, at *typesv1.Position) bool {
 	if m.Position.GetSource() != at.GetSource() {
 		return false
 	}
-	return at == nil || !positionOf(m.Position, "", 0).Covers(positionOf(at, "", 0))
+	return at == nil || !positions.Of(m.Position, "", 0).Covers(positions.Of(at, "", 0))
 }
 
 // completeSkippedEntry completes the new missing step m, if c stands for a source record that spex ingest could not map. It adds the hash
@@ -660,7 +661,7 @@ func placeAfterPreviousRecord(r *judge.InstanceRecord, m *statev1.MissingStep, s
 	}
 	m.From = own.EventTime
 	if m.From == 0 && !severalStreams {
-		m.From = latestRecordTime(r, source)
+		m.From = r.Positions.LatestEventTime(source)
 	}
 	h := &r.Live.History
 	for seq := r.Live.Seq; seq > 1 && h.Has(seq); seq-- {
@@ -677,12 +678,12 @@ func (m missingStepRecorder) dropSkippedBeforeInit(rec *judge.InstanceRecord, c 
 		return
 	}
 	o := c.GetObservation()
-	at, hash := dedupePosition(o), skippedHash(c)
+	at, hash := positions.ForDedupe(o), skippedHash(c)
 	rec.MissingBeforeInit = slices.DeleteFunc(slices.Clone(rec.MissingBeforeInit), func(old *statev1.MissingStep) bool {
 		if old.Position == nil || o.GetOnce() != nil {
 			return old.Reason == missingstep.Skipped && old.Request == hash
 		}
-		ofEarlierRun := old.Again < o.GetReading().GetAgain() && sameMapping(old.Position.Source, at.GetSource())
+		ofEarlierRun := old.Again < o.GetReading().GetAgain() && positions.SameMapping(old.Position.Source, at.GetSource())
 		comesAgain := sameSourceRecord(old.Position, at) || at.GetGlobal() && old.Position.Source == at.Source
 		return old.Request == hash || ofEarlierRun || comesAgain && !liesBefore(old, at)
 	})
@@ -704,7 +705,7 @@ func (m missingStepRecorder) updateSkippedEntries(rec *judge.InstanceRecord, c *
 	if in := rec.Live; in != nil { // a missing step stays after the steps that have arrived before it
 		until = max(until, judge.FaultExcuser{In: in}.EarliestTimeAfter(in.Latest()))
 	}
-	at, all := dedupePosition(c.GetObservation()), rec.MissingSteps()
+	at, all := positions.ForDedupe(c.GetObservation()), rec.MissingSteps()
 	for i, old := range *all {
 		untimed := old.Reason == missingstep.Skipped && old.EventTime == 0 && old.Request != 0
 		if !untimed || old.Until <= until || !liesBefore(old, at) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -301,7 +302,7 @@ func (oc *requestOutcomeCounter) flush() {
 
 // withdrawOutOfOrder corrects the ledger before a re-ingest judges an identifier's records anew. It withdraws the count of the steps that
 // were dropped for arriving out of order. p, the identifier's position in their source, has their number.
-func (oc *requestOutcomeCounter) withdrawOutOfOrder(namespace string, p judge.SourcePosition) {
+func (oc *requestOutcomeCounter) withdrawOutOfOrder(namespace string, p positions.SourcePosition) {
 	reporter := ""
 	if oc.active() {
 		reporter = ledger.Source(p.Source)

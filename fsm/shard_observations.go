@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/missingstep"
@@ -42,7 +43,7 @@ func (s *Shard) applyObservation(c *statev1.Step) Result {
 		return s.missingSteps().applySkipped(key, rec, c)
 	}
 	sourceResult := s.beginReingest(rec, c)
-	position := dedupePosition(o)
+	position := positions.ForDedupe(o)
 	last, read := s.lookUpPosition(key, rec, o, position)
 	if (read == positionUnread || last.SkippedRangeOf(position.GetMajor()) >= 0) && s.highWaterMarks.hidesRecord(key, rec, c, s.machine.Level) {
 		read = positionMaybeErased
@@ -72,7 +73,7 @@ func (s *Shard) applyAlreadyRead(key Key, rec *judge.InstanceRecord, c *statev1.
 	if repeated && res.Err == nil {
 		return res
 	}
-	if rec == nil && (read == positionMaybeErased || s.highWaterMarks.find(key.Namespace, groupOf(key), positionOf(dedupePosition(o), "", 0)) != nil) {
+	if rec == nil && (read == positionMaybeErased || s.highWaterMarks.find(key.Namespace, groupOf(key), positions.OfObservation(o, "", 0)) != nil) {
 		s.extendErasureIfGone(c.GetKey()) // this log entry may name an erased instance again, and so must be cut from the log
 	}
 	switch {
@@ -100,7 +101,7 @@ func (s *Shard) applyUnread(key Key, rec *judge.InstanceRecord, c *statev1.Step)
 	if err := s.checkSourceLimit(rec, o.GetPosition()); err != nil {
 		return Result{Err: err}
 	}
-	outcome := judge.SourceRecordOutcome{HadNoInstance: rec.Instance() == nil, Repeated: repeated}
+	outcome := positions.SourceRecordOutcome{HadNoInstance: rec.Instance() == nil, Repeated: repeated}
 	var before StepRef
 	if !outcome.HadNoInstance {
 		before = rec.Live.Ref(key)

@@ -3,10 +3,10 @@ package fsm
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -42,11 +42,11 @@ const (
 // that source, or else the high-water mark that shows p as read, or else zero. p and rec may be nil.
 func (s *Shard) lookUpPosition(
 	key Key, rec *judge.InstanceRecord, o *statev1.Observation, p *typesv1.Position,
-) (last judge.SourcePosition, read positionReadStatus) {
+) (last positions.SourcePosition, read positionReadStatus) {
 	if p == nil {
 		return last, positionUnread
 	}
-	at := positionOf(p, o.GetSpec(), 0)
+	at := positions.Of(p, o.GetSpec(), 0)
 	if rec != nil {
 		if own, known := rec.Positions.Find(at.Source); known && own.Covers(at) {
 			return own, positionRead
@@ -133,10 +133,10 @@ func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (effect judg
 
 // movePosition stores the position of a step as the last one that its identifier has read in that source. outcome says what became of the
 // step. The caller must have checked that the identifier can keep a position of that source (checkSourceLimit).
-func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step, outcome judge.SourceRecordOutcome) {
+func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step, outcome positions.SourceRecordOutcome) {
 	s.editRecord(key, rec, func(rec *judge.InstanceRecord) {
 		o := c.GetObservation()
-		old, next := rec.Positions.All(), positionOf(dedupePosition(o), cmp.Or(o.GetSpec(), rec.Spec.Name), s.machine.Now)
+		old, next := rec.Positions.All(), positions.OfObservation(o, cmp.Or(o.GetSpec(), rec.Spec.Name), s.machine.Now)
 		next.Inherit(rec.Positions, c, outcome)
 		if limits := c.GetSpecs(); next.Spec == "" && len(limits) > 0 {
 			next.Spec = limits[0]
@@ -156,7 +156,7 @@ func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step
 			}
 			old = slices.Concat(old[:i], old[i+1:])
 		}
-		rec.Positions = recordstore.AppendPosition(old, next)
+		rec.Positions = positions.Append(old, next)
 	})
 }
 
@@ -173,8 +173,8 @@ func (s *Shard) checkSourceLimit(rec *judge.InstanceRecord, p *typesv1.Position)
 
 // evictableSource returns the index of the oldest position that an identifier can forget in favour of a new source, or -1. That is a global
 // position, which a high-water mark can stand for, or one older than the time for which the shard remembers request ids.
-func (s *Shard) evictableSource(ps *judge.SourcePositions) int {
-	return slices.IndexFunc(ps.List, func(p judge.SourcePosition) bool {
+func (s *Shard) evictableSource(ps *positions.SourcePositions) int {
+	return slices.IndexFunc(ps.List, func(p positions.SourcePosition) bool {
 		return p.Global || s.isOutsideWindow(recordstore.TombstoneExpiry{At: p.Time})
 	})
 }
@@ -185,38 +185,8 @@ func (s *Shard) editPosition(rec *judge.InstanceRecord, i int, edit func(*statev
 	s.editRecord(rec.Key, rec, func(rec *judge.InstanceRecord) {
 		list := slices.Clone(rec.Positions.List)
 		list[i].EditRead(edit)
-		rec.Positions = &judge.SourcePositions{List: list}
+		rec.Positions = &positions.SourcePositions{List: list}
 	})
-}
-
-// positionOf converts a position of the API into the stored form. spec is the specification that the source's record is about, and time is
-// when it was read.
-func positionOf(p *typesv1.Position, spec string, time int64) judge.SourcePosition {
-	return judge.SourcePosition{
-		SourceSpecKey: judge.SourceSpecKey{Source: p.GetSource(), Spec: spec},
-		Major:         p.GetMajor(),
-		Minor:         p.GetMinor(),
-		Global:        p.GetGlobal(),
-		Time:          time,
-	}
-}
-
-// dedupePosition returns the position that decides whether an observation is new, or nil if it has none. One record of a source may match
-// several entries of a mapping, and the position of each resulting step has the entry's number. For the record's first step, dedupePosition
-// clears that number, so that the record as a whole counts.
-func dedupePosition(o *statev1.Observation) *typesv1.Position {
-	p := o.GetPosition()
-	if p.GetMinor()&judge.EntryBits == 0 || !o.GetReading().GetFirst() {
-		return p
-	}
-	return &typesv1.Position{Source: p.Source, Major: p.Major, Minor: p.Minor &^ judge.EntryBits, Global: p.Global}
-}
-
-// sameMapping reports whether two sources belong to one mapping, which is the part of their names before the first slash.
-func sameMapping(a, b string) bool {
-	a, _, _ = strings.Cut(a, "/")
-	b, _, _ = strings.Cut(b, "/")
-	return a == b
 }
 
 // A source's record that is late and cannot get its rank is dropped, and counted as not checked. If it were judged in the instance's
@@ -228,21 +198,10 @@ func latestEventTime(r *judge.InstanceRecord, source string) (at int64) {
 	if r == nil {
 		return 0
 	}
-	at = latestRecordTime(r, source)
+	at = r.Positions.LatestEventTime(source)
 	if in := r.Live; in != nil && in.History.Has(in.Latest()) {
 		last := in.History.At(in.Latest())
 		at = max(at, min(last.EventTime, last.Time))
-	}
-	return at
-}
-
-// latestRecordTime returns the latest event time that the identifier of r has seen in a record of any source with the same mapping as the
-// given source. It is 0 if there is none.
-func latestRecordTime(r *judge.InstanceRecord, source string) (at int64) {
-	for _, p := range r.Positions.All() {
-		if p.EventTime > at && sameMapping(p.Source, source) {
-			at = p.EventTime
-		}
 	}
 	return at
 }
@@ -344,23 +303,10 @@ func (s *Shard) recordIfInSkippedRange(rec *judge.InstanceRecord, o *statev1.Obs
 			read.OutOfOrder++
 		}
 		if o.GetReading().GetLast() {
-			read.Holes = removeFromSkipped(read.Holes, skipped, major)
+			read.Holes = positions.RemoveFromSkipped(read.Holes, skipped, major)
 		}
 	})
 	return true
-}
-
-// removeFromSkipped takes a major number out of the ranges of positions that a source has passed over. skippedRanges has the first and the
-// last number of each range, and is changed in place. The range with the number begins at index i, and may be split in two.
-func removeFromSkipped(skippedRanges []uint64, i int, major uint64) []uint64 {
-	var rest []uint64
-	if skippedRanges[i] < major {
-		rest = append(rest, skippedRanges[i], major-1)
-	}
-	if major < skippedRanges[i+1] {
-		rest = append(rest, major+1, skippedRanges[i+1])
-	}
-	return judge.LastSkippedRanges(slices.Replace(skippedRanges, i, i+2, rest...))
 }
 
 // recordIfContradicts reports whether a source has given the local position of a step to a different record before, as when two changes of

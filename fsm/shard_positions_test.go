@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -174,7 +175,7 @@ func TestHolesAreBounded(t *testing.T) {
 		cmd.GetStep().Observation.Position.Global = false
 		return cmd
 	}
-	for n := range uint64(judge.MaxSkippedRanges + 1) {
+	for n := range uint64(positions.MaxSkippedRanges + 1) {
 		r.Do(version(2*n + 1))
 	}
 	r.gets(judge.EffectAlreadyRead, version(0))

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -21,7 +22,7 @@ func (s *Shard) beginReingest(rec *judge.InstanceRecord, c *statev1.Step) *types
 	o := c.GetObservation()
 	again := o.GetReading().GetAgain()
 	if again == 0 || o.GetPosition() == nil || rec == nil || rec.Positions == nil ||
-		slices.ContainsFunc(rec.Positions.List, func(p judge.SourcePosition) bool { return p.Read.GetAgain() >= again }) {
+		slices.ContainsFunc(rec.Positions.List, func(p positions.SourcePosition) bool { return p.Read.GetAgain() >= again }) {
 		return nil
 	}
 	// The identifier may have been erased, and have come back with a later record of the source. To replace its instance would then bring
@@ -30,7 +31,7 @@ func (s *Shard) beginReingest(rec *judge.InstanceRecord, c *statev1.Step) *types
 	if !hasOnlyStepsOf(rec, o) || !beginsWithinReingest(rec, c) || mayRevive {
 		s.editPosition(rec, len(rec.Positions.List)-1, func(read *statev1.ReadRecord) { read.Again, read.Anew = again, false })
 		own, known := rec.Positions.Find(o.GetPosition().GetSource())
-		return &typesv1.ReadingResult{Kept: known && own.Covers(positionOf(dedupePosition(o), "", 0)) || effectIfHadElsewhere(rec, c) != 0}
+		return &typesv1.ReadingResult{Kept: known && own.Covers(positions.OfObservation(o, "", 0)) || effectIfHadElsewhere(rec, c) != 0}
 	}
 	res := &typesv1.ReadingResult{ReplacedUntil: latestEventTime(rec, o.GetPosition().GetSource())}
 	for _, p := range rec.Positions.List {
@@ -40,7 +41,7 @@ func (s *Shard) beginReingest(rec *judge.InstanceRecord, c *statev1.Step) *types
 	var others []heldStep
 	for _, st := range s.heldStepsOf(rec.Key).all() {
 		foreign := s.machine.Level >= feature.HeldApart && !st.isAccessibleTo(rec, c.GetSpecs())
-		comesAgain := sameMapping(st.cmd.GetObservation().GetPosition().GetSource(), o.GetPosition().GetSource())
+		comesAgain := positions.SameMapping(st.cmd.GetObservation().GetPosition().GetSource(), o.GetPosition().GetSource())
 		if foreign || s.machine.Level >= feature.HeldCounted && !comesAgain {
 			others = append(others, st)
 		} else {
@@ -68,8 +69,8 @@ func hasOnlyStepsOf(r *judge.InstanceRecord, o *statev1.Observation) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(r.Positions.List, func(p judge.SourcePosition) bool {
-		return p.Read.GetShared() || !sameMapping(p.Source, o.GetPosition().GetSource())
+	return !slices.ContainsFunc(r.Positions.List, func(p positions.SourcePosition) bool {
+		return p.Read.GetShared() || !positions.SameMapping(p.Source, o.GetPosition().GetSource())
 	})
 }
 
@@ -90,7 +91,7 @@ func beginsWithinReingest(r *judge.InstanceRecord, c *statev1.Step) bool {
 	}
 	in := r.Live
 	if in == nil {
-		return known && own.Covers(positionOf(dedupePosition(o), "", 0)) || at != 0 && at <= latestEventTime(r, o.GetPosition().GetSource())
+		return known && own.Covers(positions.OfObservation(o, "", 0)) || at != 0 && at <= latestEventTime(r, o.GetPosition().GetSource())
 	}
 	for seq := uint64(1); seq <= 2 && in.History.Has(1) && in.History.Has(seq); seq++ { // one record may give steps 1 and 2
 		st := in.History.At(seq)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
@@ -161,7 +162,7 @@ func observationHash(c *statev1.Step, time string) (hash uint64, differs bool) {
 // earlier command, the parameter before, has stored the last step of the instance. If both have positions in a source, the later one fails
 // unless the position of the earlier one was read. level is the feature level of the cluster, at least LevelBehind.
 func PutBehind(step, before *statev1.Step, level uint32) {
-	if p := dedupePosition(before.GetObservation()); p != nil {
+	if p := positions.ForDedupe(before.GetObservation()); p != nil {
 		step.Observation.Behind = p
 		return
 	}

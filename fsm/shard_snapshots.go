@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/fsm/reports"
 	"github.com/spexio/spex/fsm/requests"
@@ -627,7 +628,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *ju
 		Spec:        SpecKeyOf(r.GetSpec()),
 		DeletedAt:   r.GetDeletedAt(),
 		Lost:        r.GetLost(),
-		Positions:   restorePositions(r.GetPositions()),
+		Positions:   positions.RestoreAll(r.GetPositions()),
 	}
 	if !r.GetLive() {
 		rec.PrunedIn = r.GetState()
@@ -666,20 +667,6 @@ func metaOfEntries(entries []*statev1.MetaEntry) rules.Data {
 		meta = rules.AppendField(meta, m.GetKey(), m.GetValue())
 	}
 	return rules.Data(meta)
-}
-
-// restorePositions converts an identifier's last positions in its sources from their form in a snapshot. It returns nil for none.
-func restorePositions(list []*statev1.PositionRecord) (ps *judge.SourcePositions) {
-	for _, r := range list {
-		ps = recordstore.AppendPosition(ps.All(), restorePosition(r))
-	}
-	return ps
-}
-
-func restorePosition(r *statev1.PositionRecord) judge.SourcePosition {
-	p := positionOf(r.GetPosition(), r.GetSpec(), r.GetTime())
-	p.EventTime, p.Read = r.GetEventTime(), r.GetRead()
-	return p
 }
 
 // restoreHistory appends the steps of a snapshot record to the history of the instance that the stream has named last.

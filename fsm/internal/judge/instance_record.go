@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -42,7 +43,7 @@ type InstanceRecord struct {
 	// tells of the identifier again, the instance is adopted in that state.
 	PrunedIn string
 	// Positions says how far each source was read for the identifier, and may be nil. Like Window, it outlives the instance.
-	Positions *SourcePositions
+	Positions *positions.SourcePositions
 	// CacheEntry belongs to package recordstore, which keeps here its cache entry for this record, to spare a look-up. It is nil for a new
 	// record.
 	CacheEntry any
@@ -129,7 +130,7 @@ func (r *InstanceRecord) IsExcused(ref machine.StepRef) bool {
 // instance has had steps without a position in a source.
 func (r *InstanceRecord) SharedWithService() bool {
 	all := r.Positions.All()
-	return len(all) == 0 || slices.ContainsFunc(all, func(p SourcePosition) bool { return p.Read.GetShared() })
+	return len(all) == 0 || slices.ContainsFunc(all, func(p positions.SourcePosition) bool { return p.Read.GetShared() })
 }
 
 // NewestIDTime returns the latest creation time, in Unix nanoseconds, among the identifier's request ids that contain one (UUIDv7). That

@@ -16,7 +16,7 @@ import (
 
 // An observation is a request that was read from a source, such as a database or a log. Its sender knows only one record of that source, so
 // Spex decides what it means: no step, one or two steps, or the beginning or the end of the instance. This file derives these steps, and
-// corrects the times of an instance by what its database rows tell. source_position.go recognises a record that is read twice.
+// corrects the times of an instance by what its database rows tell. Package positions recognises a record that is read twice.
 
 // ObservationEffect says what an observation did to its instance: began it, adopted it, changed nothing, and so on. It is a typesv1.Effect
 // in one byte, as the shard keeps it with the request id to answer a retry. 0 means that an ordinary step was stored.

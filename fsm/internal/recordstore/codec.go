@@ -4,11 +4,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/internal/segments"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/verdict/rounds"
@@ -524,30 +524,16 @@ func unpackObserved(d *RecordDecoder, r *judge.InstanceRecord, since int64) {
 		flags := d.uvarint()
 		// Copy the names of the source and the specification. The shard may keep them for good, with the highest position that it has read
 		// of the source, and they would keep the whole packed record in memory.
-		at := judge.SourcePosition{
+		at := positions.SourcePosition{
 			Global:        flags&packedGlobal != 0,
-			SourceSpecKey: judge.SourceSpecKey{Source: strings.Clone(d.text()), Spec: strings.Clone(d.text())},
+			SourceSpecKey: positions.SourceSpecKey{Source: strings.Clone(d.text()), Spec: strings.Clone(d.text())},
 		}
 		at.Major, at.Minor, at.Time = d.uvarint(), d.uvarint(), since+d.varint()
 		if flags&packedRead != 0 {
 			at.EventTime, at.Read = d.varint(), unpackMessage(d, &statev1.ReadRecord{})
 		}
-		r.Positions = AppendPosition(r.Positions.All(), at)
+		r.Positions = positions.Append(r.Positions.All(), at)
 	}
-}
-
-// AppendPosition returns a new list of an identifier's positions in its sources: those in the slice older, which it does not change, and
-// then the position last. Most identifiers have one source, and for them it allocates only once.
-func AppendPosition(older []judge.SourcePosition, last judge.SourcePosition) *judge.SourcePositions {
-	if len(older) > 0 {
-		return &judge.SourcePositions{List: append(slices.Clip(older), last)}
-	}
-	one := &struct {
-		judge.SourcePositions
-		room [1]judge.SourcePosition
-	}{room: [1]judge.SourcePosition{last}}
-	one.List = one.room[:]
-	return &one.SourcePositions
 }
 
 // ErrMalformed says that stored bytes cannot be decoded. Decoders panic with it, and a deferred CatchMalformed turns that into an error.

@@ -1,8 +1,11 @@
-package judge
+// Package positions says how far the sources were read for one identifier, so that a record which is read twice counts once. The shard
+// decides what becomes of a record; the judge and the store of records only keep the positions with the instance.
+package positions
 
 import (
 	"math"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -203,4 +206,92 @@ func (ps *SourcePositions) Records() (list []*statev1.PositionRecord) {
 // instance are withdrawn (reingestWithdrawal).
 func (ps *SourcePositions) BeganAnewWith(r *typesv1.Reading) bool {
 	return slices.ContainsFunc(ps.All(), func(p SourcePosition) bool { return p.Read.GetAnew() && p.Read.GetAgain() == r.GetAgain() })
+}
+
+// Of converts a position of the API into the stored form. spec is the specification that the source's record is about, and time is
+// when it was read.
+func Of(p *typesv1.Position, spec string, time int64) SourcePosition {
+	return SourcePosition{
+		SourceSpecKey: SourceSpecKey{Source: p.GetSource(), Spec: spec},
+		Major:         p.GetMajor(),
+		Minor:         p.GetMinor(),
+		Global:        p.GetGlobal(),
+		Time:          time,
+	}
+}
+
+// ForDedupe returns the position that decides whether an observation is new, or nil if it has none. One record of a source may match
+// several entries of a mapping, and the position of each resulting step has the entry's number. For the record's first step, ForDedupe
+// clears that number, so that the record as a whole counts.
+func ForDedupe(o *statev1.Observation) *typesv1.Position {
+	p := o.GetPosition()
+	if p.GetMinor()&EntryBits == 0 || !o.GetReading().GetFirst() {
+		return p
+	}
+	return &typesv1.Position{Source: p.Source, Major: p.Major, Minor: p.Minor &^ EntryBits, Global: p.Global}
+}
+
+// OfObservation is Of for the position that ForDedupe returns.
+func OfObservation(o *statev1.Observation, spec string, time int64) SourcePosition {
+	return Of(ForDedupe(o), spec, time)
+}
+
+// Restore is the opposite of Record.
+func Restore(r *statev1.PositionRecord) SourcePosition {
+	p := Of(r.GetPosition(), r.GetSpec(), r.GetTime())
+	p.EventTime, p.Read = r.GetEventTime(), r.GetRead()
+	return p
+}
+
+// RestoreAll converts an identifier's last positions in its sources from their form in a snapshot. It returns nil for none.
+func RestoreAll(list []*statev1.PositionRecord) (ps *SourcePositions) {
+	for _, r := range list {
+		ps = Append(ps.All(), Restore(r))
+	}
+	return ps
+}
+
+// Append returns a new list of an identifier's positions in its sources: those in the slice older, which it does not change, and
+// then the position last. Most identifiers have one source, and for them it allocates only once.
+func Append(older []SourcePosition, last SourcePosition) *SourcePositions {
+	if len(older) > 0 {
+		return &SourcePositions{List: append(slices.Clip(older), last)}
+	}
+	one := &struct {
+		SourcePositions
+		room [1]SourcePosition
+	}{room: [1]SourcePosition{last}}
+	one.List = one.room[:]
+	return &one.SourcePositions
+}
+
+// RemoveFromSkipped takes a major number out of the ranges of positions that a source has passed over. skippedRanges has the first and the
+// last number of each range, and is changed in place. The range with the number begins at index i, and may be split in two.
+func RemoveFromSkipped(skippedRanges []uint64, i int, major uint64) []uint64 {
+	var rest []uint64
+	if skippedRanges[i] < major {
+		rest = append(rest, skippedRanges[i], major-1)
+	}
+	if major < skippedRanges[i+1] {
+		rest = append(rest, major+1, skippedRanges[i+1])
+	}
+	return LastSkippedRanges(slices.Replace(skippedRanges, i, i+2, rest...))
+}
+
+// SameMapping reports whether two sources belong to one mapping, which is the part of their names before the first slash.
+func SameMapping(a, b string) bool {
+	a, _, _ = strings.Cut(a, "/")
+	b, _, _ = strings.Cut(b, "/")
+	return a == b
+}
+
+// LatestEventTime returns the latest event time that the identifier has seen in a record of any source with the same mapping as the given
+// source. It is 0 if there is none.
+func (ps *SourcePositions) LatestEventTime(source string) (at int64) {
+	for _, p := range ps.All() {
+		if p.EventTime > at && SameMapping(p.Source, source) {
+			at = p.EventTime
+		}
+	}
+	return at
 }
