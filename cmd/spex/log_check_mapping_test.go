@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cmd/spex/cli"
@@ -205,9 +206,11 @@ func (p *trip) listedByServer() map[string]uint64 {
 	return counts
 }
 
-// listedByLogCheck is listedByServer for the files that backfill has written. They must have a deviation.
+// listedByLogCheck is listedByServer for the files that backfill has written. They must have a deviation. The server lets the deadlines
+// after the last record pass, and log check does so only up to --until.
 func (p *trip) listedByLogCheck() map[string]uint64 {
-	args := []string{"log", "check", "-o", "json", p.path("mapping.yaml"), p.write("note.yaml", noteSpec)}
+	until := timeOfHour(lastHour).Format(time.RFC3339)
+	args := []string{"log", "check", "-o", "json", "--until", until, p.path("mapping.yaml"), p.write("note.yaml", noteSpec)}
 	for _, w := range p.workflows {
 		args = append(args, p.write(w.name+".yaml", w.yaml()))
 	}
