@@ -689,6 +689,35 @@ func TestAMissedStepMakesTotalsUnknown(t *testing.T) {
 	w.want("after a past", w.listed(), "[]")
 }
 
+// A record shows, two hours after the sale, that steps were left out. Whether the timers have run by then changes no verdict.
+func TestAMissedStepMayHaveMetADeadline(t *testing.T) {
+	for _, c := range []struct {
+		level uint32
+		// lastHeard is when the last step before the missed one happened, and from is the record's old state.
+		lastHeard                 time.Duration
+		from, timersFirst, others string
+	}{
+		{feature.MissedInTime, time.Minute, "fetched", "[unchecked]", "[unchecked]"},
+		{feature.MissedInTime, 90 * time.Minute, "fetched", "[1h]", "[1h]"},
+		{feature.MissedInTime, time.Minute, "lost", "[1h]", "[1h]"},
+		{feature.MissedInTime - 1, time.Minute, "fetched", "[1h]", "[unchecked]"},
+	} {
+		for timersFirst, want := range map[bool]string{true: c.timersFirst, false: c.others} {
+			w := newTillsAt(t, c.level, tillSold+withRules(fetchSoon))
+			w.begin("a", "lock", "sell")
+			w.Now = w.Now.Add(c.lastHeard)
+			w.step("a", "bill")
+			w.Now = base.Add(2 * time.Hour)
+			if timersFirst {
+				w.wait(0)
+			}
+			w.Do(seen("a", c.from, &statev1.Observation{FromState: c.from}))
+			w.wait(2 * time.Hour)
+			w.want(fmt.Sprint(c, timersFirst), w.listed(), want)
+		}
+	}
+}
+
 func TestATimeThatAnUpdateKeptProvesNothing(t *testing.T) {
 	for set, want := range map[time.Duration]string{0: "[1h]", time.Minute: "[]"} {
 		w := newTills(t, tillSold+withRules(fetchSoon))

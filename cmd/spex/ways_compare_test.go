@@ -16,15 +16,16 @@ import (
 // outcome is what one way in has found.
 type outcome struct {
 	cases map[string]verdict
-	// withdrawn has the cases with a finding that was taken back.
+	// withdrawn has the cases with a finding that was taken back. doubted has, by case, the findings that a missed step has taken back.
 	withdrawn []string
+	doubted   map[string][]finding
 	// counts has the findings of each rule, and the timeouts of each specification.
 	counts map[string]uint64
 }
 
 // readOutcome reads the histories of all instances.
 func readOutcome(t *testing.T, c *client.Client) outcome {
-	o := outcome{cases: map[string]verdict{}, counts: map[string]uint64{}}
+	o := outcome{cases: map[string]verdict{}, doubted: map[string][]finding{}, counts: map[string]uint64{}}
 	for in, err := range c.List(t.Context(), client.ListFilter{}) {
 		if err != nil {
 			t.Fatal(err)
@@ -50,7 +51,9 @@ func readOutcome(t *testing.T, c *client.Client) outcome {
 			}
 			for _, f := range step.GetFindings() {
 				kind := strings.ToLower(strings.TrimPrefix(f.GetKind().String(), "REPORT_KIND_"))
-				if f.GetWithdrawn() {
+				if f.GetWithdrawn() && f.GetReason() == typesv1.UncheckedReason_UNCHECKED_REASON_UNSEEN && kind == "rule_overdue" {
+					o.doubted[in.GetId()] = append(o.doubted[in.GetId()], finding{kind, f.GetRule(), hour})
+				} else if f.GetWithdrawn() {
 					o.withdrawn = append(o.withdrawn, in.GetId())
 				} else if kind == "rule_broken" || kind == "rule_overdue" {
 					v.findings = append(v.findings, finding{kind, f.GetRule(), hour})
@@ -189,12 +192,12 @@ func (o outcome) compare(t *testing.T, workflows []workflow, end int, may leeway
 			for _, f := range got.findings {
 				kinds[f.kind] = true
 			}
-			if may.withdraw { // only then can the timers come before a step that was in time
-				// The missed step may open a deadline in the same hour, whose finding looks the same and must be there.
-				extra := without(got.findings, possible[0].findings)
-				got.findings = append(without(got.findings, extra), without(extra, possible[0].unproven)...)
-			}
 			faults := disagreements(got, possible, records[0], untold && !w.mustBeNew(records[0]))
+			for _, f := range o.doubted[records[0].id] {
+				if !slices.ContainsFunc(possible, func(v verdict) bool { return slices.Contains(v.unproven, f) }) {
+					faults = append(faults, fmt.Sprint("withdrawn, although no missed step can have met it: ", f))
+				}
+			}
 			if len(faults) == 0 {
 				w.noteForms(forms, records, got, possible[0])
 				continue

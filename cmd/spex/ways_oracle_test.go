@@ -87,7 +87,7 @@ type verdict struct {
 	adoptedIn string
 	// doubtful has the rules that name an action which a step may or may not have had. Only the oracle sets it.
 	doubtful []string
-	// unproven has the deadlines that a missed step may have met in time. If the timers were first, their findings stay.
+	// unproven has the deadlines that a missed step may have met in time. If the timers were first, their findings are withdrawn.
 	unproven []finding
 	// passed has the recalls that held at a step. Only the oracle sets it.
 	passed []string
@@ -340,14 +340,15 @@ func (d naiveDeadline) judge(s naiveSpec, steps []happening, end int, v *verdict
 			mayMeet := slices.ContainsFunc(d.expect, func(action string) bool { return s.mayComeBetween(h.unseenFrom, h.state, action) })
 			had := len(waiting) > 0
 			some, every := s.openAfter(d, h.unseenFrom, h.state, waiting["all"])
-			if had && mayMeet { // a deadline that has passed is a finding if the timers were first, and is unchecked otherwise
+			if had && mayMeet { // a deadline that had not passed by the step before may have been met
 				v.doubtful = append(v.doubtful, d.name)
-				for key, o := range open {
-					if h.hour <= o.passes {
-						v.unproven = append(v.unproven, finding{"rule_overdue", d.name, o.opened})
+				for _, o := range open {
+					v.unproven = append(v.unproven, finding{"rule_overdue", d.name, o.opened})
+					if h.hour > o.passes {
+						v.unchecked = append(v.unchecked, d.name)
 					}
-					closeAt(key, h.hour)
 				}
+				clear(open)
 				clear(waiting)
 			}
 			switch {

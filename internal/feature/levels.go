@@ -300,6 +300,8 @@ const (
 	EarlierProofs = 13
 	// NamedStates: a step that comes after a missing step keeps the state that it names, also without an event time.
 	NamedStates = 13
+	// MissedInTime: a step with spec.Missed withdraws the finding of a rule's deadline that the steps it stands for may have met in time.
+	MissedInTime = 13
 	// KnownOrders: a search goes on from the stored order of the steps, if that has fewer faults than the first order that it finds.
 	KnownOrders = 13
 	// TradedFaults: a search that may give up the stored order also searches the faults that were proved for that order.

@@ -71,6 +71,7 @@ func (j *Judge) baseRuleStep(version *SpecVersionState, in *Instance, seq uint64
 		if j.Entry.Level >= feature.Proof {
 			st.Unseen = version.unseenBefore(in, kept, in.History.Before(seq), req.Backfill)
 			st.Unseen.LeavesOpen = j.Entry.Level >= feature.LeftOpen
+			st.Unseen.DoubtsFindings = kept.Kind == StepImplied && j.Entry.Level >= feature.MissedInTime
 			st.Unseen.GoesBack = kept.Kind != StepAdopted && !version.ActionsInGap(from, to).Known
 			st.Unseen.Guessed = kept.Kind == StepAdopted && version.guessedState(in, kept, req.Adoption)
 		}

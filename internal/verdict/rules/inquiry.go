@@ -310,10 +310,14 @@ func (q *deadlineInference) endOld(replaced bool) *unknownReason {
 	if came {
 		by = min(cmp.Or(by, q.time()), q.time())
 	}
+	provenLate := first == 0 && !somePath(q.outcomes, pathMetWithoutRow)
+	provenInTime := by != 0 && by <= d.EventDue
+	if q.Unseen.DoubtsFindings && !provenLate && !provenInTime {
+		q.withdrawUnproved(d)
+	}
 	if came || replaced || !d.Overdue {
 		q.removeDeadline(d)
 	}
-	provenLate := first == 0 && !somePath(q.outcomes, pathMetWithoutRow)
 	switch {
 	case q.withdrawIfInTime(d, by):
 		q.passed |= q.rule.bit()

@@ -39,6 +39,9 @@ import (
 //   - If it came in time, the deadline is met, and its finding is withdrawn.
 //   - If its row shows that it came after the deadline, that is a finding.
 //   - If it may have come, or came at an unknown time, an existing finding stays. Without one, the rule is unchecked.
+//
+// A step with spec.Missed differs in the last case, from feature.MissedInTime on. The finding relied on a sender that reports every step,
+// which this one has not done. So it is withdrawn, unless the deadline had passed by the last reported step, and the rule is unchecked.
 
 // Unseen is what is known about the unreported steps that an adoption, a resync or a step with spec.Missed stands for. For example, an
 // order that was unpaid before a gap is shipped after it: Graph shows that pay and ship have happened, and Entered may tell by when. Times
@@ -58,6 +61,8 @@ type Unseen struct {
 	Guessed bool
 	// Missed is set if the sender has left the steps out although it had no gap.
 	Missed bool
+	// DoubtsFindings is set with Missed from feature.MissedInTime on. A deadline that the steps may have met in time then loses its finding.
+	DoubtsFindings bool
 	// GoesBack is set if no path leads from the state before the unseen steps to the present one.
 	GoesBack bool
 	// LeavesOpen is set from feature.LeftOpen on. Unseen steps can then leave a deadline open, or in doubt, even in a state after which no
@@ -211,6 +216,17 @@ func (c *stepCheck) withdrawIfInTime(d *statev1.RuleDeadline, by int64) bool {
 	inTime := func(d *statev1.RuleDeadline) bool { return by != 0 && by <= d.EventDue }
 	c.withdraw(d, 0, inTime)
 	return inTime(d)
+}
+
+// withdrawUnproved withdraws the findings about deadline d, and about the deadlines that d has replaced, that fell due after the last
+// reported step. The unseen steps may have met these in time. The result is thus the same whether or not the timers have run first.
+func (c *stepCheck) withdrawUnproved(d *statev1.RuleDeadline) {
+	isUnproved := func(due int64) bool { return c.Unseen.Heard != 0 && c.Unseen.Heard <= due }
+	c.withdraw(d, unseen, func(d *statev1.RuleDeadline) bool { return isUnproved(d.EventDue) })
+	d.Earlier = slices.DeleteFunc(slices.Clone(d.Earlier), func(e *statev1.ReplacedDeadline) bool { return isUnproved(e.EventDue) })
+	if isUnproved(d.EventDue) {
+		d.Overdue, d.Unreported = false, false
+	}
 }
 
 // flagFindingInGap sets InGap on a deadline that was reported as overdue, if the gap may have begun before it fell due. It adds the updated
