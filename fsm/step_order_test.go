@@ -459,11 +459,61 @@ func (w *busyWallet) reasons() (list []string) {
 	return list
 }
 
+// raceWindow is how far apart the steps of two processes may be dated without a proof of their order.
+const raceWindow = 100 * time.Millisecond
+
+// hasValidOrder checks the order that the shard has chosen, by the steps as they were sent. A step may pass only close steps of other
+// processes, and each balance must add up unless its step is accused.
+func (w *busyWallet) hasValidOrder(steps []busy.Step) bool {
+	v, _ := w.shard.Instance(w.key)
+	var earlier []busy.Step
+	balance := 0
+	for _, seq := range v.InOrder() {
+		if seq == 1 { // the beginning is not among the steps
+			continue
+		}
+		st := steps[seq-2]
+		mustFollow := func(o busy.Step) bool {
+			return o.At.Sub(st.At) > raceWindow || o.At.After(st.At) && o.Sender.Replica == st.Sender.Replica
+		}
+		if slices.ContainsFunc(earlier, mustFollow) {
+			return false
+		}
+		change, _ := strconv.Atoi(st.Data["amount"])
+		if st.Action == "withdraw" {
+			change = -change
+		}
+		want := balance + change
+		balance, _ = strconv.Atoi(st.Data["balance"])
+		stored, _ := v.Step(seq)
+		if st.Action != "open" && balance != want && stored.Conformance != conformance.Forbidden {
+			return false
+		}
+		earlier = append(earlier, st)
+	}
+	return len(earlier) == len(steps)
+}
+
+// doubted returns the event times of the steps that the possible deviations name.
+func (w *busyWallet) doubted() (list []time.Time) {
+	v, _ := w.shard.Instance(w.key)
+	for _, d := range v.PossibleDeviations() {
+		for _, seq := range d.Seqs {
+			st, _ := v.Step(seq)
+			list = append(list, st.EventTime)
+		}
+	}
+	return list
+}
+
 // misjudged compares the accused steps with the wrong ones. For a lost update, the step that it overwrites may be blamed, or one that
 // is close to either. So may the step that was committed after such a one, although another may have an earlier event time.
+// A possible deviation is enough only if a valid order shows that the fault can be avoided. steps is in the order of arrival.
 func (w *busyWallet) misjudged(steps []busy.Step) (list []string) {
-	const closely = 100 * time.Millisecond
-	var accused []time.Time
+	var accused, avoided []time.Time
+	if w.hasValidOrder(steps) {
+		avoided = w.doubted()
+	}
 	v, _ := w.shard.Instance(w.key)
 	for _, seq := range v.InOrder() {
 		if st, _ := v.Step(seq); st.Conformance == conformance.Forbidden {
@@ -477,11 +527,11 @@ func (w *busyWallet) misjudged(steps []busy.Step) (list []string) {
 			continue
 		}
 		until := steps[len(steps)-1].At
-		if next := slices.IndexFunc(steps, func(o busy.Step) bool { return o.At.Sub(st.At) > closely }); next >= 0 {
+		if next := slices.IndexFunc(steps, func(o busy.Step) bool { return o.At.Sub(st.At) > raceWindow }); next >= 0 {
 			until = slices.MinFunc(steps[next:], func(a, b busy.Step) int { return a.Committed.Compare(b.Committed) }).At
 		}
-		isNear := func(at time.Time) bool { return steps[i-1].At.Sub(at) <= closely && !at.After(until) }
-		if !slices.ContainsFunc(accused, isNear) {
+		isNear := func(at time.Time) bool { return steps[i-1].At.Sub(at) <= raceWindow && !at.After(until) }
+		if !slices.ContainsFunc(accused, isNear) && !slices.ContainsFunc(avoided, isNear) {
 			list = append(list, fmt.Sprint("no deviation at ", st.At))
 		}
 		unexplained = slices.DeleteFunc(unexplained, isNear)
@@ -550,6 +600,37 @@ func TestASearchThatGivesUpKeepsTheBetterOrder(t *testing.T) {
 	})
 	if wrong := w.misjudged(steps); len(wrong) > 0 || slices.Contains(w.reasons(), possible.SearchLimit) {
 		t.Errorf("%q, with the possible deviations %q", wrong, w.reasons())
+	}
+}
+
+// This traffic ends with the steps below. The first is overwritten by the second, but the last one happens to restore the balance that both
+// have read. Five processes have dated them within 19 ms, so the first may have come last, and then no update was lost.
+//
+//	deposit  28100: 99162700 -> 99190800
+//	withdraw 89000: 99162700 -> 99073700
+//	withdraw 30600: 99073700 -> 99043100
+//	deposit  55600: 99043100 -> 99098700
+//	deposit  64000: 99098700 -> 99162700
+func TestALostUpdateThatAnotherOrderExplainsIsOnlyPossible(t *testing.T) {
+	for _, tt := range []struct {
+		name     string
+		steps    int
+		findings uint64
+	}{
+		{"the traffic ends there", 300, 2},
+		{"a further step rules out the other order", 301, 3},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			traffic := busy.Traffic{Steps: tt.steps, PerSecond: 200, Writers: 8, Lag: 10 * time.Millisecond, LostEvery: 99}
+			var steps []busy.Step
+			w := playTraffic(t, busy.Balances, func(began time.Time) []busy.Step {
+				steps = traffic.Draw(117050128, began)
+				return steps
+			})
+			if wrong, got := w.misjudged(steps), w.outcome(); len(wrong) > 0 || got.Findings != tt.findings {
+				t.Errorf("%q, with %+v, want %d findings", wrong, got, tt.findings)
+			}
+		})
 	}
 }
 

@@ -27,7 +27,8 @@ type Step struct {
 	At, Arrives time.Time
 	// Committed is the true time of a step that Traffic has drawn. Its event time may be later.
 	Committed time.Time
-	// Wrong is set if the step is a fault in every order.
+	// Wrong is set if the step is a fault in every order, with a rare exception: a lost update is none if the last steps restore the
+	// balance that it has read, and the step that it overwrites may have come after them.
 	Wrong bool
 }
 
