@@ -306,6 +306,8 @@ const (
 	KnownOrders = 13
 	// TradedFaults: a search that may give up the stored order also searches the faults that were proved for that order.
 	TradedFaults = 13
+	// CountedDeadlines: a revision that excuses a counted deadline or timeout withdraws it, also if a replay of the stored order excuses it.
+	CountedDeadlines = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -133,6 +133,7 @@ func TestRareLivesFollowTheDefinition(t *testing.T) {
 		{"flawed-holes", 113054, "a rule needs a lacking field only if a missing step has happened"},
 		{"hard-bursts", 520363, "a fault was proved only for an order that a later step rules out"},
 		{"overlapping", 1052, "a late step mends a fault long after the first race of a search"},
+		{"many-holes", 117050139, "a replay of the stored order excuses a timeout that the timers have counted"},
 	} {
 		i := slices.IndexFunc(settings, func(s setting) bool { return s.name == rare.setting })
 		if c := compare(t, settings[i].lifeOf(rare.seed), coverage{}); len(c.wrong) > 0 {

@@ -219,6 +219,9 @@ func (x FaultExcuser) excusesDeadlineOf(version *SpecVersionState, f *typesv1.Fi
 	if len(x.In.Missing) == 0 || !x.mayHaveMetDeadline(f) {
 		return false
 	}
+	if r := x.Judge.replaying; r != nil && !r.faultsOnly {
+		r.excusedDeadlines = append(r.excusedDeadlines, faultOf(f))
+	}
 	x.dropDeadline(f)
 	x.excuse(f, possible.FoundBy(possible.OfFinding(f), version.Key.Version))
 	return true

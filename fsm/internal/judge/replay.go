@@ -248,6 +248,8 @@ type replayResult struct {
 
 	// findings has the findings of rules that the replay has made or withdrawn, in that order of events.
 	findings []replayFinding
+	// excusedDeadlines has the missed deadlines and the timeouts of states that the replay has excused by missing steps.
+	excusedDeadlines []faultKey
 	// passed has an element for each replayed step that has fulfilled rules: the set of these rules, in which bit n stands for rule n.
 	passed []uint64
 	// signs records, for each rule that limits a sum, whether the replayed amounts have moved the sum toward the limit or away from it. A

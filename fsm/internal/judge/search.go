@@ -277,7 +277,9 @@ func (o *orderSearch) losesAFinding() bool {
 
 // useStoredFindings makes the search's replay of the stored instance agree with the stored history, from which it may differ if the
 // instance has missing or unseen steps. The replay gets the history's findings of broken rules in place of its own, and loses the missed
-// deadlines that the history has excused. A revision then counts the difference from what was really counted.
+// deadlines that the history has excused. It also gets the missed deadlines that only the replay has excused: the timers judge a deadline
+// when it passes, but a replay judges it at a later step, when more may be in doubt. A revision then counts the difference from what was
+// really counted.
 func (o *orderSearch) useStoredFindings() {
 	was := o.rec.Live
 	o.old.findings = slices.DeleteFunc(o.old.findings, func(f replayFinding) bool { return f.Kind == rules.Broken || was.hasExcusedDeadline(f.faultKey) })
@@ -286,6 +288,14 @@ func (o *orderSearch) useStoredFindings() {
 			if f.Kind == rules.Broken && isHeldAgainstInstance(f) && !f.ExistingRows {
 				o.old.findings = append(o.old.findings, replayFinding{Finding: f, faultKey: faultOf(f)})
 			}
+		}
+	}
+	if o.judge.Entry.Level < feature.CountedDeadlines {
+		return
+	}
+	for _, missed := range o.old.excusedDeadlines {
+		if f := was.storedFinding(missed); f != nil && isHeldAgainstInstance(f) && o.old.netCount(missed, false) == 0 {
+			o.old.findings = append(o.old.findings, replayFinding{Finding: f, faultKey: missed})
 		}
 	}
 }
