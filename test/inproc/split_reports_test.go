@@ -90,13 +90,13 @@ func testReportsAndSumsAcrossSplits(t *testing.T) {
 	}
 	Eventually(t, "four shards", func() bool { return s.Server(ahead).Node().ShardCount() == 4 })
 	moved := s.inShard(4)
-	within(t, time.Second, "the first report of a child, in a watch that its parent had nothing for", func() {
-		mustInit(t, s.cl, "order", "gone")
-		for _, id := range []string{"gone", moved} {
-			if _, err := s.cl.Delete(t.Context(), id); err != nil {
-				t.Fatal(err)
-			}
+	mustInit(t, s.cl, "order", "gone") // it waits for the catalog if the node that is behind has come to lead its shard
+	for _, id := range []string{"gone", moved} {
+		if _, err := s.cl.Delete(t.Context(), id); err != nil {
+			t.Fatal(err)
 		}
+	}
+	within(t, time.Second, "the first report of a child, in a watch that its parent had nothing for", func() {
 		waitFor(t, deletions, kindDeleted, []string{moved})
 	})
 	s.ids = slices.DeleteFunc(s.ids, func(id string) bool { return id == moved })
