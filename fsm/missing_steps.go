@@ -337,7 +337,7 @@ func (m missingStepRecorder) endWaitForCause(rec *judge.InstanceRecord, id strin
 	return true
 }
 
-// recordAwaitedCauses records as missing the causes for which the held steps of a live instance still wait, if they would explain one of
+// recordAwaitedCauses records as missing the causes for which the held steps of a live instance still wait, if they may explain one of
 // its faults. Otherwise a step that overtakes a held one would be a deviation until the hold ends. It records a cause only if a replay can
 // take the excuse back when that cause arrives. arriving is the request id of the step that is being applied, or empty. rec may be nil.
 func (m missingStepRecorder) recordAwaitedCauses(rec *judge.InstanceRecord, arriving string) {

@@ -601,6 +601,7 @@ func TestAStepThatOvertakesAHeldStepIsNotAccused(t *testing.T) {
 		overtaken          = "begin" + ship + deliver
 		doubted            = "new --[deliver]-> delivered (cause)"
 		adopted            = "->paid mode=snapshot spec=rental t=2s"
+		uncovered          = "begin; pay t=2s; lend after=p t=5s; credit data=n:5 t=9s"
 	)
 	late := "begin; bill t=2s data=due:" + base.Add(time.Minute).Format(time.RFC3339) + "; settle after=p t=4s; tick"
 	playStanding(t, feature.AwaitedCauses, []rentalCase{
@@ -618,6 +619,10 @@ func TestAStepThatOvertakesAHeldStepIsNotAccused(t *testing.T) {
 		{"a fault before the held step", "depot", "begin; deliver t=2s; note after=v7:9m t=9m30s", "deliver", "deliver"},
 		{"a fault that nothing explains", "depot", "begin" + ship + "; fly t=9s", "fly", "fly"},
 		{"a correct step", "depot", "begin" + ship + "; note t=9s", "-", "-"},
+		{"a rule", "rental", uncovered, `rule "covered" is broken (cause) ?3`, "covered"},
+		{"a rule that was kept", "rental", uncovered + "; charge id=p data=n:5 t=3s", "covered=1", "covered=1"},
+		{"a rule that was broken", "rental", uncovered + "; charge id=p data=n:4 t=3s", "covered", "covered"},
+		{"a rule beyond help", "rental", "begin; pay t=2s; insure t=3s; lend after=p t=5s; insure t=9s", "once once=1", "once once=1"},
 		{"a deadline", "kiln", "begin; close after=p t=3s; bake t=2s; tick", `timeout in state "hot" (cause) ?2`, "timeout"},
 		{"a deadline that was met", "kiln", "begin; close after=p t=4s; bake t=2s; tick; bake id=p t=3s", "-", "-"},
 		{"a deadline that was missed", "kiln", "begin; close after=p t=5m; bake t=2s; tick; bake id=p t=4m30s", "timeout", "timeout"},

@@ -189,8 +189,9 @@ func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
 	}
 }
 
-// MayExcuseUntilArrival reports whether m, a missing step that the instance does not list, would explain a fault that is held against it,
-// and a replay could judge that fault again if the step arrives.
+// MayExcuseUntilArrival reports whether m, a missing step that the instance does not list, may explain a fault that is held against it,
+// and a replay could judge that fault again if the step arrives. Any broken rule after m counts: what m may have done to a rule's totals,
+// previous values and states is known only once a replay has followed the instance through m.
 func (x FaultExcuser) MayExcuseUntilArrival(m *statev1.MissingStep) bool {
 	if !x.Judge.ReordersSteps(x.Version, x.In) || len(x.In.Missing) >= missingstep.MaxSteps {
 		return false
@@ -205,7 +206,7 @@ func (x FaultExcuser) MayExcuseUntilArrival(m *statev1.MissingStep) bool {
 	for seq := max(first-1, h.First); h.Has(seq); seq++ {
 		st := h.At(seq)
 		explainsTimeout := st.MissedTransitionTimeout() && x.mayHaveLeftState(seq, st.T.To, x.Version.TimeoutDueAfter(st))
-		if explainsTimeout || seq >= first && x.ExplainsStep(seq) {
+		if explainsTimeout || seq >= first && (st.Broken() || x.ExplainsStep(seq)) {
 			return true
 		}
 	}
