@@ -23,6 +23,7 @@ const (
 	toldTwice    = "told twice"
 	oneMoment    = "correct, with transactions"
 	overMigrated = "a late step passes a migration"
+	causeAwaited = "in doubt while a cause is awaited"
 )
 
 // An inspection compares one instance, at one time, with the check of its log.
@@ -102,9 +103,11 @@ func (i *inspection) checkLog() {
 	if lenient := i.lenientLog(sorted); byTime.deviates() && lenient != nil && !checker.check(lenient, i.now).deviates() && i.got.deviates() {
 		i.fail("it is accused, although it deviates only by steps within the tolerance that arrived in a correct order")
 	}
+	i.checkOvertakers(sorted)
 
-	want, traffic := checker.checkAndCount(log, i.now)
+	want, traffic := checker.checkAndCount(i.withExcusedTargets(log), i.now)
 	i.counts.addAll(traffic)
+	want = i.excuseByAwaitedCauses(want)
 	want = slices.DeleteFunc(want, i.isLostByRestore)
 	if slices.ContainsFunc(want, i.isUndecided) {
 		i.meet(givenUp)

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"iter"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,6 +58,24 @@ func TestArrivalsChangeNoVerdict(t *testing.T) {
 func TestAnUndecidedDeadlineThatIsMetCountsAsPassed(t *testing.T) {
 	long.OnlyOnce(t)
 	playOnMachines(t, 113039, byTimes, coverage{})
+}
+
+// In this play, the test looks at a step that has overtaken a held one. That step is only a possible deviation until the cause arrives.
+func TestAFaultIsInDoubtWhileACauseIsAwaited(t *testing.T) {
+	long.OnlyOnce(t)
+	playOnMachines(t, 117050157, byCauses, coverage{})
+}
+
+// Few plays are checked while a cause is awaited, unless they have many looks.
+func TestManyLooksAtHeldSteps(t *testing.T) {
+	for seed := range seeds(long.Pick(20, 200)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			d := newDice(seed)
+			p := newPlay(t, d, newMachines(t, d), coverage{})
+			p.cast(byCauses, false, d.between(4, 16), d.between(4, 16))
+			p.run(slices.Repeat([]string{look}, 14))
+		})
+	}
 }
 
 // The new shard withdraws the finding at the time at which the old one has reported it, and under a lower id. The machines fail the test
