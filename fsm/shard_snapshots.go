@@ -210,6 +210,7 @@ func writeSpecRecords(version *judge.SpecVersionState, emit func(*statev1.Record
 		{statev1.ModelRecord_SET_LEARNED, version.Learned},
 		{statev1.ModelRecord_SET_PENDING, version.Pending},
 		{statev1.ModelRecord_SET_ACCEPTED, version.Accepted},
+		{statev1.ModelRecord_SET_CLEARED, version.Cleared},
 	} {
 		if err := machine.WriteTransitionRecords(set.set, set.id, emit); err != nil {
 			return err
@@ -595,14 +596,14 @@ func (l *snapshotLoader) lacksDefinition(key SpecKey) bool {
 }
 
 // restoreModel adds the transitions of a snapshot record to the version of a specification that the stream has named last. The record says
-// to which set they belong: the model, or the learned, pending or accepted transitions.
+// to which set they belong: the model, or the learned, pending, accepted or cleared transitions.
 func (l *snapshotLoader) restoreModel(m *statev1.ModelRecord) error {
 	if l.version == nil {
 		return fmt.Errorf("the transitions of a model come before its specification")
 	}
 	sets := map[statev1.ModelRecord_Set]versioned.Set{
 		statev1.ModelRecord_SET_MODEL: l.version.Model, statev1.ModelRecord_SET_LEARNED: l.version.Learned, statev1.ModelRecord_SET_PENDING: l.version.Pending,
-		statev1.ModelRecord_SET_ACCEPTED: l.version.Accepted,
+		statev1.ModelRecord_SET_ACCEPTED: l.version.Accepted, statev1.ModelRecord_SET_CLEARED: l.version.Cleared,
 	}
 	l.version.Cache = &judge.ModelQueryCache{}
 	set, ok := sets[m.GetSet()]

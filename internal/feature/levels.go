@@ -308,6 +308,8 @@ const (
 	TradedFaults = 13
 	// CountedDeadlines: a revision that excuses a counted deadline or timeout withdraws it, also if a replay of the stored order excuses it.
 	CountedDeadlines = 13
+	// ClearedDeviations: the withdrawal of a step from before an expired acceptance does not lower the count of the steps after it.
+	ClearedDeviations = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

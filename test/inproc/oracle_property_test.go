@@ -70,6 +70,7 @@ func TestOracleOfRareAcceptances(t *testing.T) {
 		490794620, // the next version allows an accepted step without specifying it
 		490795081, // the next version specifies an accepted step, and is sealed
 		490794933, // an acceptance expires between two consequences of its step
+		117050169, // a step from before an acceptance is withdrawn after it has expired, and then another step deviates
 	}
 	inBubble(t, func(t *testing.T) {
 		f := inProcess(t, "")

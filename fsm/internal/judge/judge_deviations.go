@@ -310,7 +310,7 @@ func (j *Judge) withdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 	}
 	_, listed := sv.Deviations.Get(&machine.DeviationStats{T: o.T})
 	switch {
-	case !listed && sv.Model.Has(o.T): // a person has accepted the transition, which removed its deviation
+	case !listed && sv.Model.Has(o.T), sv.wasCleared(o): // a person has accepted the transition, which removed its deviation
 		return
 	case !listed && sv.Overflow.GetSteps() > 0:
 		left := &statev1.OverflowRecord{

@@ -33,6 +33,9 @@ func (j *Judge) QueueForCatalog(item *statev1.OutboxItem) {
 func (j *Judge) ExtendModel(version *SpecVersionState, content *statev1.ModelContent) {
 	if content.GetVersion() > version.ModelVersion || content.GetVersion() == version.ModelVersion && len(content.GetAccepted()) > version.Accepted.Len() {
 		version.setAccepted(content.GetAccepted())
+		if j.Entry.Level >= feature.ClearedDeviations {
+			version.noteCleared(content.GetVersion())
+		}
 		j.SoonestDeadline = 0
 	}
 	if content.GetVersion() <= version.ModelVersion {

@@ -63,6 +63,9 @@ type SpecVersionState struct {
 	// Accepted has the transitions that are in the model because a person has reviewed and accepted them. It is empty below the feature
 	// level feature.Lookup.
 	Accepted versioned.Set
+	// Cleared has each transition whose deviation an acceptance has removed, with the version of the model at which that last happened. It
+	// outlasts the acceptance. It is empty below the feature level feature.ClearedDeviations.
+	Cleared versioned.Set
 	// Learned has the transitions that this shard has seen while the model learns, and that the catalog's model does not have yet.
 	Learned versioned.Set
 	// Pending has the transitions that a sealed, learned model lacks, and that were found harmless so far: taken together, they do not
@@ -102,6 +105,7 @@ func NewSpecVersionState(key machine.SpecKey) *SpecVersionState {
 	return &SpecVersionState{
 		Key: key, Mode: typesv1.ModelMode_MODEL_MODE_UNSPECIFIED,
 		Model: versioned.NewSet(), Accepted: versioned.NewSet(), Learned: versioned.NewSet(), Pending: versioned.NewSet(),
+		Cleared:    versioned.NewSet(),
 		Deviations: machine.NewTree(func(a, b *machine.DeviationStats) bool { return model.Compare(a.T, b.T) < 0 }),
 		Unshared:   map[model.Transition]*machine.DeviationStats{},
 	}
@@ -134,6 +138,7 @@ func (sv *SpecVersionState) Clone() *SpecVersionState {
 	c := *sv
 	c.specified, c.Accepted, c.RuleCounts = nil, sv.Accepted.Clone(), rules.SumAll(sv.RuleCounts, nil)
 	c.Model, c.Learned, c.Pending, c.Deviations = sv.Model.Clone(), sv.Learned.Clone(), sv.Pending.Clone(), sv.Deviations.Copy()
+	c.Cleared = sv.Cleared.Clone()
 	return &c
 }
 
@@ -288,6 +293,22 @@ func (sv *SpecVersionState) setAccepted(list []*typesv1.Transition) {
 		sv.RemoveDeviation(machine.TransitionOf(t))
 	}
 	sv.Cache = &ModelQueryCache{}
+}
+
+// noteCleared records that the deviations of the accepted transitions were removed at a version of the model.
+func (sv *SpecVersionState) noteCleared(modelVersion uint64) {
+	for accepted := range sv.Accepted.All() {
+		sv.Cleared.Remove(accepted.Transition)
+		sv.Cleared.Add(accepted.Transition, modelVersion)
+	}
+}
+
+// wasCleared reports whether an acceptance has removed the count of the step o. Its withdrawal must not cancel a later step that deviates
+// after the acceptance has expired.
+func (sv *SpecVersionState) wasCleared(o DeviatingStep) bool {
+	cleared, ok := sv.Cleared.Get(o.T)
+	judgedBy := o.Judgement.GetModelVersion()
+	return ok && judgedBy != 0 && judgedBy < cleared.Version()
 }
 
 // acceptsUnspecified reports whether a person has accepted the transition t, although the specification does not have it.

@@ -30,6 +30,8 @@ const (
 	ModelRecord_SET_LEARNED     ModelRecord_Set = 2
 	ModelRecord_SET_PENDING     ModelRecord_Set = 3
 	ModelRecord_SET_ACCEPTED    ModelRecord_Set = 4
+	// From feature level 13 on.
+	ModelRecord_SET_CLEARED ModelRecord_Set = 5
 )
 
 // Enum value maps for ModelRecord_Set.
@@ -40,6 +42,7 @@ var (
 		2: "SET_LEARNED",
 		3: "SET_PENDING",
 		4: "SET_ACCEPTED",
+		5: "SET_CLEARED",
 	}
 	ModelRecord_Set_value = map[string]int32{
 		"SET_UNSPECIFIED": 0,
@@ -47,6 +50,7 @@ var (
 		"SET_LEARNED":     2,
 		"SET_PENDING":     3,
 		"SET_ACCEPTED":    4,
+		"SET_CLEARED":     5,
 	}
 )
 
@@ -7003,16 +7007,17 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x05steps\x18\x01 \x01(\x04R\x05steps\x12'\n" +
 	"\x0fforbidden_steps\x18\x02 \x01(\x04R\x0eforbiddenSteps\x12#\n" +
 	"\runclear_steps\x18\x03 \x01(\x04R\funclearSteps\x12(\n" +
-	"\x10last_stored_time\x18\x04 \x01(\x03R\x0elastStoredTime\"\xe4\x01\n" +
+	"\x10last_stored_time\x18\x04 \x01(\x03R\x0elastStoredTime\"\xf5\x01\n" +
 	"\vModelRecord\x120\n" +
 	"\x03set\x18\x01 \x01(\x0e2\x1e.spex.state.v1.ModelRecord.SetR\x03set\x12D\n" +
-	"\vtransitions\x18\x02 \x03(\v2\".spex.state.v1.VersionedTransitionR\vtransitions\"]\n" +
+	"\vtransitions\x18\x02 \x03(\v2\".spex.state.v1.VersionedTransitionR\vtransitions\"n\n" +
 	"\x03Set\x12\x13\n" +
 	"\x0fSET_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tSET_MODEL\x10\x01\x12\x0f\n" +
 	"\vSET_LEARNED\x10\x02\x12\x0f\n" +
 	"\vSET_PENDING\x10\x03\x12\x10\n" +
-	"\fSET_ACCEPTED\x10\x04\"\xa7\a\n" +
+	"\fSET_ACCEPTED\x10\x04\x12\x0f\n" +
+	"\vSET_CLEARED\x10\x05\"\xa7\a\n" +
 	"\x0fDeviationRecord\x129\n" +
 	"\n" +
 	"transition\x18\x01 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
