@@ -79,12 +79,31 @@ func (c courses) awaitLine(text string, listed bool) {
 	c.await(text, func() bool { return strings.Contains(c.expectRun(0, "spex deviations"), text) == listed })
 }
 
+// applyBetweenTwoChangesOfASeat creates a seat under the old mapping, and pays for it once ingest has paused.
+func (c courses) applyBetweenTwoChangesOfASeat() {
+	c.sql("insert into seats (id, total) values (-3, 9)")
+	c.awaitSlot()
+	apply := c.shell(c.apply)
+	c.await("the pause", func() bool { return strings.Contains(c.ingest.output(), "paused: true") })
+	c.sql("update seats set status = 'paid', amount_paid = total where id = -3")
+	<-apply.done
+	if !apply.cmd.ProcessState.Success() {
+		c.Fatalf("%s has failed:\n%s", c.apply, apply.output())
+	}
+	expectParts(c.T, apply.output(), "has revision")
+}
+
+// leftByThePause finds the ids of the entries that the manual says to mark as fixed. The changes during the pause come before the
+// existing rows, which bring the sums of refunds and the columns that only the new rules read.
+var leftByThePause = regexp.MustCompile(`(?:without their earlier steps|all steps of some instances|` +
+	`"(?:amount-paid-changed|amount-refunded-equals-refund|refunds-within-payments)" could not be checked)\s+(\w+) +open `)
+
 func TestASecondAttachReachesIngestWhileTheApplicationWorks(t *testing.T) {
 	t.Parallel()
 	c := startCourses(t)
 	starts := strings.Count(c.ingest.output(), "following changes")
 	traffic := c.shell(`psql "$DATABASE_URL" -c 'call sell(10000, true, 0.02)'`)
-	c.expectRun(0, c.apply, "has revision")
+	c.applyBetweenTwoChangesOfASeat()
 	c.await("the new mapping", func() bool { return strings.Count(c.ingest.output(), "following changes") > starts })
 	select {
 	case <-traffic.done:
@@ -95,9 +114,8 @@ func TestASecondAttachReachesIngestWhileTheApplicationWorks(t *testing.T) {
 	<-traffic.done
 	c.cancel(-2)
 	c.awaitLine("is behind", false)
-	// The changes during the pause came before the sums of the existing refunds.
 	list := c.expectRun(0, "spex deviations --fail-on-deviation")
-	for _, line := range regexp.MustCompile(`(?:without their earlier steps|all steps of some instances)\s+(\w+) +open `).FindAllStringSubmatch(list, -1) {
+	for _, line := range leftByThePause.FindAllStringSubmatch(list, -1) {
 		c.expectRun(0, "spex deviations mark fixed "+line[1])
 	}
 	c.sql("insert into refunds (seat_id, amount) select id, 0 from seats where status = 'paid'")
