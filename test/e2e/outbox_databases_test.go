@@ -244,17 +244,26 @@ func (d *outboxDatabase) uncommitted(rows ...string) *sql.Tx {
 
 func (d *outboxDatabase) column(query string) []string {
 	d.tb.Helper()
-	rows, err := d.db.Query(query)
+	values, err := d.tryColumn(query)
 	d.must(err)
+	return values
+}
+
+func (d *outboxDatabase) tryColumn(query string) ([]string, error) {
+	rows, err := d.db.Query(query)
+	if err != nil {
+		return nil, err
+	}
 	defer rows.Close()
 	var values []string
 	for rows.Next() {
 		var value string
-		d.must(rows.Scan(&value))
+		if err := rows.Scan(&value); err != nil {
+			return nil, err
+		}
 		values = append(values, value)
 	}
-	d.must(rows.Err())
-	return values
+	return values, rows.Err()
 }
 
 func (d *outboxDatabase) count(from string) int {

@@ -103,11 +103,17 @@ func (d *department) repair() {
 	}
 }
 
-// keptMarks returns the marks that the table has.
+// keptMarks returns the marks that the table has. After a failover, any query may meet a connection to the crashed primary, even if
+// another one has succeeded.
 func (d *department) keptMarks() map[string]bool {
-	d.await("the database", func() bool { return d.db.Ping() == nil })
+	var marks []string
+	d.await("the database", func() bool {
+		var err error
+		marks, err = d.tryColumn("select mark from steps")
+		return err == nil
+	})
 	kept := map[string]bool{}
-	for _, mark := range d.column("select mark from steps") {
+	for _, mark := range marks {
 		kept[mark] = true
 	}
 	return kept
