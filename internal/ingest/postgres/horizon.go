@@ -42,3 +42,11 @@ func (s *session) awaitVisible(ctx context.Context, xid uint32) (horizon, error)
 		}
 	}
 }
+
+// publicationChanger returns the transaction that drops or changes the publication as queries see it, or 0. The stream does not name the
+// transaction in which it misses the publication.
+func (s *session) publicationChanger(ctx context.Context) (uint32, error) {
+	const sql = "select (select xmax::text::int8 from pg_publication where pubname = $1) as xid"
+	row, err := queryRow[struct{ XID uint32 }](ctx, s.db, sql, s.Publication)
+	return row.XID, err
+}

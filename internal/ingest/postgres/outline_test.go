@@ -81,6 +81,27 @@ func TestAChangeWithoutARecordIsAGap(t *testing.T) {
 	}
 }
 
+// The stream misses the publication before queries see that it was replaced. A synchronous standby that is away keeps that window open.
+func TestANewPublicationIsAGapAlthoughItIsNotVisibleYet(t *testing.T) {
+	f := newFixture(t, ownServer(t, "synchronous_standby_names=away", "synchronous_commit=local"), threeRows)
+	f.unhurried = true
+	r := f.start()
+	f.settle()
+	migration := "set synchronous_commit = on; drop publication p; update t set state = 'b' where id = 1;" + published
+	commit := f.holdOpen(migration).Exec(t.Context(), "commit")
+	await(t, "the reader to meet the commit", func() bool {
+		return r.ended() || strings.Contains(f.logged(), "waiting for a commit to become visible")
+	})
+	f.sql("select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep'")
+	must(t, commit.Close())
+	if r.ended() {
+		t.Fatal(r.err)
+	}
+	f.awaitLog("the gap is closed")
+	f.wantHistories("map[1:~a ~b 2:~a 3:~a]")
+	f.wantGaps(r, 1, "publication was dropped")
+}
+
 func TestAGapIsNoticedWithoutALaterChange(t *testing.T) {
 	f := newFixture(t, shared, threeRows)
 	r := f.start()

@@ -171,7 +171,11 @@ func (f *follower) unpublished(ctx context.Context) error {
 		f.Log.Warn("the rest of the slot is a part of the gap: it has changes from a time without the publication", "publication", f.Publication)
 		return nil
 	}
-	if err := f.lookOut(ctx, origin{lsn: anyCommit}); err != nil {
+	xid, err := f.publicationChanger(ctx)
+	if err != nil {
+		return err
+	}
+	if err := f.lookOut(ctx, origin{lsn: anyCommit, xid: xid}); err != nil {
 		return err
 	}
 	return fatal{fmt.Errorf("slot %s has changes from a time without publication %s: run 'spex ingest drop-slot', and start again", f.slot, f.Publication)}
