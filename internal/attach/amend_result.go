@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/spexio/spex/internal/attach/discover"
 	"github.com/spexio/spex/internal/attach/guess"
@@ -56,6 +57,11 @@ func (s *specAmendment) describeGuard(amended *Spec) {
 	g.BrieflyTimed = slices.DeleteFunc(g.BrieflyTimed, func(state string) bool { return amended.Spec.Timeouts[state] != s.draft.Spec.Timeouts[state] })
 	if states := s.amended.List(amend.StepPath(s.amended.ownPlace(g.Name)).To("forget_in")); states != nil {
 		g.DeletedIn = states
+	}
+	for i, step := range s.amended.Steps {
+		if step.Spec == g.Name && step.ActionName() == "row" {
+			g.AnyUpdateIsAStep = strings.HasSuffix(s.amended.Text(amend.StepPath(i).To("when")), `e.op == "u"`)
+		}
 	}
 }
 

@@ -131,8 +131,9 @@ func withExcusesOf(edited *condition, r spec.Rule) spec.Rule {
 }
 
 var (
-	numbered    = regexp.MustCompile(`(-\d+)+$`)
-	supportText = regexp.MustCompile(` Held in [^.]*\.`)
+	numbered = regexp.MustCompile(`(-\d+)+$`)
+	// supportText matches the evidence in a description, with what is said of the waits.
+	supportText = regexp.MustCompile(` Held in [^.]*\.( The median wait was .*)?`)
 )
 
 // stem returns the name of a rule without the number that makes it unique.

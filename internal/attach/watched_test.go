@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/attach/guess"
+	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/testkit/tables"
@@ -19,6 +20,8 @@ import (
 type script struct {
 	text  string
 	times []time.Time
+	// lacksOldRows is set if an update has only the key of its old row, as without REPLICA IDENTITY FULL.
+	lacksOldRows bool
 }
 
 // each adds a transaction for each of so many ids, which stand for #.
@@ -31,7 +34,15 @@ func (s *script) each(first, count int, after time.Duration, transaction string)
 }
 
 func (s *script) recording(db *tables.Database) *Recording {
-	r := recordingOf(db.Tables, db.Watch(s.text))
+	w := db.Watch(s.text)
+	for _, commit := range w.Commits {
+		for i, c := range commit {
+			if s.lacksOldRows && c.Before != nil {
+				commit[i].Before = schema.Row{"id": c.Before["id"]}
+			}
+		}
+	}
+	r := recordingOf(db.Tables, w)
 	for i, commit := range r.commits {
 		for j := range commit.changes {
 			commit.changes[j].Time = s.times[i]
@@ -335,5 +346,74 @@ func TestAWaitThatOldRowsOnlyBoundIsShownAsSuch(t *testing.T) {
 	_, r := s.watch(t, database, 2*time.Minute)
 	if text := string(r.Specs[0].Text); !strings.Contains(text, "In the watch, the longest was 1m30s.") {
 		t.Error(text)
+	}
+}
+
+// retriedJobs can go back to scheduled. The watch sees 300 of them done. It finds 900 and 901, which were updated a moment before.
+func retriedJobs(lacksOldRows bool) (string, *script) {
+	database := "jobs: *id status:text created_at:time updated_at:time run_at:time\n" + oldRows(200, "done @ @ @", 0, time.Second, 0) +
+		fmt.Sprintf("+ 900 scheduled %s %s %[1]s; 901 working %[1]s %[2]s %[1]s", ago(time.Hour), ago(0))
+	s := &script{lacksOldRows: lacksOldRows}
+	s.each(1000, 300, 0, "+jobs # scheduled NOW NOW NOW").each(1000, 300, time.Second, "jobs # status=working updated_at=NOW")
+	s.each(1000, 5, 2*time.Second, "jobs # status=scheduled updated_at=NOW")
+	s.each(1000, 5, 3*time.Second, "jobs # status=working updated_at=NOW")
+	return database, s.each(1000, 300, 4*time.Second, "jobs # status=done updated_at=NOW")
+}
+
+// Something updates five jobs every half minute. Three are stuck, 903 is put off each time, and 904 is not due.
+func TestAnUpdateDoesNotHideAStuckJob(t *testing.T) {
+	t.Parallel()
+	for _, lacksOldRows := range []bool{false, true} {
+		database, s := retriedJobs(lacksOldRows)
+		s.each(902, 2, 5*time.Second, "+jobs # scheduled NOW NOW NOW").each(904, 1, 5*time.Second, "+jobs # scheduled NOW NOW "+ago(-time.Hour))
+		for after := 30 * time.Second; after <= 3*time.Minute; after += 30 * time.Second {
+			s.each(900, 5, after, "jobs # updated_at=NOW").each(903, 1, after, "jobs # run_at=NOW")
+		}
+		w, r := s.watch(t, database, 3*time.Minute)
+		draft := r.Specs[0]
+		for name, want := range map[string][]string{"leaves-scheduled": {"job-900", "job-902"}, "leaves-working": {"job-901"}} {
+			rule, _ := named(draft.Rules, name)
+			var got []string
+			for _, e := range rule.Exceptions {
+				got = append(got, e.ID)
+			}
+			if slices.Sort(got); !slices.Equal(got, want) {
+				t.Errorf("without old rows: %t. %v break %s, want %v:\n%s", lacksOldRows, got, name, want, draft.Text)
+			}
+		}
+		if draft.Guard.AnyUpdateIsAStep != lacksOldRows || !lacksOldRows && flaggedUntil(t, w, r, w.End) != 3 {
+			t.Errorf("without old rows: %t. The mapping is\n%s", lacksOldRows, r.Mapping())
+		}
+	}
+}
+
+func TestARowThatWasDeletedIsNotStuck(t *testing.T) {
+	t.Parallel()
+	database, s := retriedJobs(true)
+	s.each(901, 1, 5*time.Second, "jobs # updated_at=NOW").each(900, 2, 6*time.Second, "-jobs #")
+	_, r := s.watch(t, database, 3*time.Minute)
+	for _, name := range []string{"leaves-scheduled", "leaves-working"} {
+		if rule, found := named(r.Specs[0].Rules, name); !found || rule.Broken > 0 {
+			t.Errorf("%s", r.Specs[0].Text)
+		}
+	}
+}
+
+// The table logs its old rows only after the first run.
+func TestAnAmendmentDescribesTheDeadlinesOfItsFiles(t *testing.T) {
+	t.Parallel()
+	p := &project{T: t, dir: &Dir{Path: t.TempDir()}}
+	database, s := retriedJobs(true)
+	_, r := s.watch(t, database, time.Minute)
+	p.must(p.dir.Replace(r, guess.Options{}))
+	earlier, err := p.dir.Earlier()
+	p.must(err)
+	s.lacksOldRows = false
+	w, r := s.watch(t, database, time.Minute)
+	_, err = earlier.Amend(t.Context(), w, r, guess.Options{})
+	p.must(err)
+	got, _ := named(r.Specs[0].Rules, "leaves-working")
+	if got.Says != "A row of jobs leaves working within 1m of its run_at." || !r.Specs[0].Guard.AnyUpdateIsAStep {
+		t.Errorf("any update is a step: %t. The rule says: %s", r.Specs[0].Guard.AnyUpdateIsAStep, got.Says)
 	}
 }

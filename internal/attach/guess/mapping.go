@@ -140,6 +140,11 @@ func changed(columns ...string) string {
 	return isUpdate + " && (" + strings.Join(terms, " || ") + ")"
 }
 
+// tellsChanges reports whether a mapping can tell which columns an update has changed. A table may log its old rows unasked.
+func (n *Node) tellsChanges() bool {
+	return n.hasOldRows || len(n.seen.updates) > 0 && !n.seen.lackedOldRow
+}
+
 // values writes the steps for the other columns of an instance's row.
 func (m *mappingText) values(g *Guard) {
 	n := g.Node
@@ -157,7 +162,7 @@ func (m *mappingText) values(g *Guard) {
 		return
 	}
 	update := isUpdate
-	if n.hasOldRows {
+	if n.hasOldRows || g.hasDeadlines() && n.tellsChanges() {
 		update = changed(columns...)
 	}
 	m.step(n, n, "One change of a row is one step, whose values rules read as data.NAME and as last.row.NAME.",

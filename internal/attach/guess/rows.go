@@ -22,12 +22,18 @@ type seen struct {
 	updates []schema.Change
 	// changes has the inserts and the updates in their order.
 	changes []schema.Change
+	// deleted has the keys of the rows that are gone at the end.
+	deleted map[string]bool
+	// lackedOldRow is set if an update came with only the key of its old row.
+	lackedOldRow bool
 }
 
 func seenOf(t *schema.Table, w schema.Watch) (s seen) {
+	s.deleted = map[string]bool{}
 	places := map[string]int{}
 	note := func(row schema.Row) {
 		key := identity(t, row)
+		delete(s.deleted, key)
 		if _, known := places[key]; !known {
 			places[key] = len(s.latest)
 			s.latest = append(s.latest, nil)
@@ -40,7 +46,11 @@ func seenOf(t *schema.Table, w schema.Watch) (s seen) {
 	}
 	for _, commit := range w.Commits {
 		for _, c := range commit {
-			if c.Table != t || c.After == nil {
+			if c.Table != t {
+				continue
+			}
+			if c.After == nil {
+				s.deleted[identity(t, c.Before)] = true
 				continue
 			}
 			switch place, known := places[identity(t, c.After)]; {
@@ -49,9 +59,11 @@ func seenOf(t *schema.Table, w schema.Watch) (s seen) {
 			case len(c.Before) > len(t.PrimaryKey()):
 				s.updates = append(s.updates, c)
 			case known:
+				s.lackedOldRow = true
 				c.Before = s.latest[place]
 				s.updates = append(s.updates, c)
 			default:
+				s.lackedOldRow = true
 				note(c.After)
 				continue
 			}

@@ -213,8 +213,10 @@ func (c *clock) began(row schema.Row, state string) time.Time {
 	return latest(at, sampledTime(row[c.due]))
 }
 
-// ofRows returns the waits of the rows that have left a state, or longer ones: each ends with the next time that the row has.
-func (c *clock) ofRows(state string) (w waits) {
+// ofRows returns the waits of the rows that have left a state, or longer ones: each ends with the next time that the row has. A row that
+// can still come to the state may never have been there, so it counts only if the others are too few.
+func (c *clock) ofRows(state string) waits {
+	var all, past waits
 	later := reach(c.moves, state)[1:]
 	var ends []string
 	for _, next := range later {
@@ -231,9 +233,15 @@ func (c *clock) ofRows(state string) (w waits) {
 				until = at
 			}
 		}
-		w.add(identity(c.Table, row), from, until)
+		all.add(identity(c.Table, row), from, until)
+		if c.stamp[state] != "" || !slices.Contains(reach(c.moves, c.state.of(row)), state) {
+			past.add(identity(c.Table, row), from, until)
+		}
 	}
-	return w
+	if len(past.ended) < many {
+		return all
+	}
+	return past
 }
 
 // ofWatch returns the waits between two commits of the watch, and the keys of the rows that came to the state in it.
@@ -262,6 +270,25 @@ func (c *clock) ofWatch(state string, heldOut func(id string) bool) (w waits, ca
 	return w, came
 }
 
+// ofTouched returns since when each row has waited that is still in a state, and that the watch saw updated there. Such an update may set
+// the row's times anew, but only a new due time ends its wait.
+func (c *clock) ofTouched(state string) map[string]time.Time {
+	entered, open := map[string]time.Time{}, map[string]time.Time{}
+	for _, change := range c.seen.changes {
+		key := identity(c.Table, change.After)
+		stays := change.Before != nil && c.state.of(change.Before) == state && c.state.of(change.After) == state
+		switch {
+		case !stays || change.Before[c.due] != change.After[c.due]:
+			entered[key] = latest(change.Time, sampledTime(change.After[c.due]))
+			delete(open, key)
+		case !c.seen.deleted[key]:
+			entered[key] = cmp.Or(entered[key], c.began(change.Before, state))
+			open[key] = entered[key]
+		}
+	}
+	return open
+}
+
 // waitsIn takes the waits of the history if that has enough, and else those of the rows.
 func (c *clock) waitsIn(state string) waits {
 	w, since := c.ofHistory(state)
@@ -273,7 +300,7 @@ func (c *clock) waitsIn(state string) waits {
 		key := identity(c.Table, row)
 		switch {
 		case c.journal != nil:
-		case c.state.of(row) == state:
+		case c.state.of(row) == state && !c.seen.deleted[key]:
 			w.open[key] = latest(since[key], c.began(row, state))
 		default: // it has left during the watch
 			delete(w.open, key)
@@ -313,6 +340,9 @@ func (c *clock) timeout(state string, heldOut func(id string) bool) (h mine.Hint
 		return h, "many instances stay in the states that others leave"
 	}
 	maps.DeleteFunc(w.open, func(key string, _ time.Time) bool { return came[key] })
+	if c.mayBeEarly[state] && !c.tellsChanges() { // each update renews the deadline, so the judge cannot find these
+		maps.Copy(w.open, c.ofTouched(state))
+	}
 	h.Exceptions = c.overdue(state, w.open, h.Timeout)
 	for _, one := range w.ended {
 		switch {
@@ -377,6 +407,7 @@ func (c *clock) lingering(state string, heldOut func(id string) bool) Lingering 
 		key := identity(c.Table, row)
 		since := sampledTime(row[cmp.Or(c.stamp[state], c.Since.Column)])
 		switch {
+		case c.seen.deleted[key]:
 		case came[key]:
 			unfinished++
 		case since.IsZero():
@@ -406,6 +437,7 @@ func (gs *Guards) addWaits(g *Guard, u usage, heldOut func(id string) bool) {
 	}
 	c := g.clockOf(u, gs.end)
 	g.clock = c
+	g.AnyUpdateIsAStep = !g.tellsChanges()
 	for _, state := range states {
 		h, why := c.timeout(state, heldOut)
 		if strings.Contains(h.Warning, briefWarning) {
@@ -449,9 +481,18 @@ func (c *clock) afterDue(h mine.Hint) proposal {
 	return proposal{Hint: h, data: []*datum{state, due}}
 }
 
+func (g *Guard) hasDeadlines() bool {
+	return slices.ContainsFunc(g.Hints, func(h mine.Hint) bool { return IsRenewed(h.Rule.Rule) })
+}
+
+// IsRenewed reports whether a rule is a deadline that each step of the instance's row starts anew.
+func IsRenewed(r spec.Rule) bool {
+	return slices.Contains(r.Actions, rowAction) && slices.Contains(r.Expect, rowAction)
+}
+
 // openingTime continues the opening of a row with the time from which the deadline of an existing row counts, or is empty.
 func (g *Guard) openingTime() string {
-	if !slices.ContainsFunc(g.Hints, func(h mine.Hint) bool { return len(h.Expect) > 0 }) {
+	if !g.hasDeadlines() {
 		return ""
 	}
 	c := g.clock

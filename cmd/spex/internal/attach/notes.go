@@ -2,6 +2,7 @@ package attach
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
@@ -53,6 +54,10 @@ func (r *result) warnings() (notes sentences) {
 			notes.add("Warning: these rows have been in %s for over a day, and no limit finds them: %s. Set a timeout if they are stuck.",
 				l.State, shortList(ids))
 		}
+		if s.Guard.AnyUpdateIsAStep && slices.ContainsFunc(s.Spec.Rules, guess.IsRenewed) {
+			notes.add("Warning: any update of a row of %s restarts its deadline, so a stuck row that is still updated is not found. "+
+				"To find it, give the table REPLICA IDENTITY FULL, and attach without --amend.", s.Guard.Table.Name)
+		}
 	}
 	for _, g := range r.All {
 		if len(g.BrieflyTimed) > 0 {
@@ -93,7 +98,7 @@ func (r *result) notes() (notes sentences) {
 		}
 		for _, other := range s.Others {
 			if other.Hinted && other.Broken > 0 {
-				notes.add("The rule %s of %s is only a comment, since %d of %d instances break it, such as %s.",
+				notes.add("The rule %s of %s is left out, since %d of %d instances break it, such as %s.",
 					other.Name, name, other.Broken, other.Broken+other.Support, other.Exceptions[0].ID)
 			}
 		}

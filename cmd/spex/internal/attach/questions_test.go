@@ -41,3 +41,21 @@ func TestALimitThatIsLeftOutIsNamedAndNotCalledHeld(t *testing.T) {
 		}
 	}
 }
+
+func TestADeadlineThatAnyUpdateRestartsIsNamed(t *testing.T) {
+	deadline := spec.Rule{Actions: []string{"row"}, Expect: []string{"row"}}
+	for _, c := range []struct {
+		anyUpdate bool
+		rules     []spec.Rule
+		want      bool
+	}{{true, []spec.Rule{deadline}, true}, {false, []spec.Rule{deadline}, false}, {true, nil, false}} {
+		g := &guess.Guard{Node: &guess.Node{Name: "job", Table: &schema.Table{Name: "jobs"}}, AnyUpdateIsAStep: c.anyUpdate}
+		guards := &guess.Guards{Plan: &guess.Plan{Nodes: []*guess.Node{g.Node}}}
+		draft := &mine.Draft{Spec: &spec.Specification{Rules: c.rules}}
+		r := &result{Result: &attach.Result{Guards: guards, Specs: []*attach.Spec{{Draft: draft, Guard: g}}}}
+		r.watch.Recording = &attach.Recording{}
+		if got := strings.Join(r.warnings(), "\n"); strings.Contains(got, "any update of a row of jobs restarts") != c.want {
+			t.Errorf("%+v gives\n%s", c, got)
+		}
+	}
+}
