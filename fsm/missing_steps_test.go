@@ -560,6 +560,36 @@ func TestAStepAfterAMissingStepKeepsTheStateThatItNames(t *testing.T) {
 	}
 }
 
+// The missing reopen excuses the first sale, so the kiosk is taken to be open from then on.
+func TestStepsThatOnlyAnAssumedStateAllowsAreNamedIfALaterStepDeviates(t *testing.T) {
+	const excused = "begin; reopen t=2s missing=refused; sell t=3s; sweep t=4s; sell t=5s"
+	for _, tt := range []struct {
+		rest  string
+		level uint32
+		want  []uint64
+	}{
+		{"; reopen t=9s", feature.EarlierSuspects, []uint64{2, 4}},
+		{"; reopen t=9s", feature.EarlierSuspects - 1, []uint64{2}},
+		{"; reopen t=9s; sweep t=6s", feature.EarlierSuspects, []uint64{2, 4}},
+		{"; close t=9s", feature.EarlierSuspects, []uint64{2}},
+		{"; close t=8s; sell t=9s", feature.EarlierSuspects, []uint64{2}},
+		{"; reopen t=9s; close t=8s", feature.EarlierSuspects, []uint64{2}},
+		{"; reopen t=9s; reopen t=2s", feature.EarlierSuspects, nil},
+	} {
+		r := newRental(t, "kiosk", tt.level)
+		r.play(excused + tt.rest)
+		r.outcome()
+		v, _ := r.shard.Instance(rentalKey)
+		var got []uint64
+		for _, d := range v.PossibleDeviations() {
+			got = append(got, d.Seqs...)
+		}
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("level %d: the steps %v are named, want %v after %s", tt.level, got, tt.want, r)
+		}
+	}
+}
+
 func TestAReplayKeepsAnExcusedTimeout(t *testing.T) {
 	r := newRental(t, "kiln", FeatureLevel)
 	r.play("begin; bake t=2s; bake t=9s; bake t=12s missing=refused; wait; bake t=5s")

@@ -300,6 +300,9 @@ const (
 	EarlierProofs = 13
 	// NamedStates: a step that comes after a missing step keeps the state that it names, also without an event time.
 	NamedStates = 13
+	// EarlierSuspects: if a step is forbidden only in a state that a missing step has led to, the steps that may be at fault in its place
+	// are possible deviations.
+	EarlierSuspects = 13
 	// MissedInTime: a step with spec.Missed withdraws the finding of a rule's deadline that the steps it stands for may have met in time.
 	MissedInTime = 13
 	// KnownOrders: a search goes on from the stored order of the steps, if that has fewer faults than the first order that it finds.

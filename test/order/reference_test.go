@@ -134,6 +134,7 @@ func TestRareLivesFollowTheDefinition(t *testing.T) {
 		{"hard-bursts", 520363, "a fault was proved only for an order that a later step rules out"},
 		{"overlapping", 1052, "a late step mends a fault long after the first race of a search"},
 		{"many-holes", 117050139, "a replay of the stored order excuses a timeout that the timers have counted"},
+		{"many-holes", 481589450, "a fault is allowed in the state that an excuse has assumed, and a later, correct step is not"},
 	} {
 		i := slices.IndexFunc(settings, func(s setting) bool { return s.name == rare.setting })
 		if c := compare(t, settings[i].lifeOf(rare.seed), coverage{}); len(c.wrong) > 0 {

@@ -24,8 +24,8 @@ import (
 // the order through pay to paid, which allows ship. So ship gets the verdict OK and an unchecked finding.
 //
 // A FaultExcuser has no state of its own, and is made where it is needed. A caller that only asks a question may leave out the fields that
-// the method does not read. excuser.go deals with missing steps, excuser_order.go with unproved orders, and excuser_withdraw.go with
-// findings that were counted already.
+// the method does not read. excuser.go deals with missing steps, excuser_order.go with unproved orders, excuser_withdraw.go with
+// findings that were counted already, and excuser_blame.go with faults that an excuse has moved to a later step.
 type FaultExcuser struct {
 	Judge *Judge
 	// Version is the version of the specification by which the instance is judged.
@@ -98,11 +98,7 @@ func (x FaultExcuser) namesOfState(state string) []string {
 // state forbids the step. With it, the step can be tried in each state to which missing steps may have led.
 func (x FaultExcuser) targetsOfStep(st *Step) func(state string) []string {
 	t, table := *st.T, x.Version.Table()
-	named := st.Kind != StepReported || st.HasFlag(NamedState)
-	if !named && st.EventTime == 0 { // without an event time, the history does not keep whether the request named its target
-		derived, _ := x.Judge.TargetFrom(x.Version, x.Key, t.From, t.Action)
-		named = derived != t.To
-	}
+	named := x.namesTarget(st)
 	ownName := !x.Judge.LooksUp(x.Version) && !table.HasState(t.To)
 	return func(state string) []string {
 		version := x.Version.versionForState(state)
@@ -128,6 +124,16 @@ func (x FaultExcuser) targetsOfStep(st *Step) func(state string) []string {
 		}
 		return []string{t.To}
 	}
+}
+
+// namesTarget reports whether the state after the step st comes from its sender, and does not only follow from its action.
+func (x FaultExcuser) namesTarget(st *Step) bool {
+	named := st.Kind != StepReported || st.HasFlag(NamedState)
+	if !named && st.EventTime == 0 { // without an event time, the history does not keep whether the request named its target
+		derived, _ := x.Judge.TargetFrom(x.Version, x.Key, st.T.From, st.T.Action)
+		named = derived != st.T.To
+	}
+	return named
 }
 
 // otherSenderChangedState reports whether the step next may repeat an undone step (one whose commit the user's database lost in a

@@ -63,6 +63,7 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	seq := check.addStep(&r.Step, req.replayedSeq)
 	if hasMissing {
 		FaultExcuser{j, version, rec.Key, in}.applyCrossing(seq, t, version, crossed)
+		FaultExcuser{j, version, rec.Key, in}.suspectEarlierSteps(seq)
 	}
 	FaultExcuser{j, version, rec.Key, in}.doubtGuessedBeginning(seq)
 	if req.StepKind == StepResynced && !check.omitsResync() {
