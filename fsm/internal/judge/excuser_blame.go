@@ -22,7 +22,11 @@ import (
 func (x FaultExcuser) suspectEarlierSteps(seq uint64) {
 	h, replay := &x.In.History, x.Judge.replaying
 	isInDoubt := h.At(seq).Verdict != typesv1.Verdict_VERDICT_OK && x.In.Possible.GetExcused()
-	if !isInDoubt || x.Judge.Entry.Level < feature.EarlierSuspects || !x.Judge.LooksUp(x.Version) || replay != nil && replay.faultsOnly {
+	seeksOnlyFaults := replay != nil && replay.faultsOnly
+	if !isInDoubt || seeksOnlyFaults {
+		return
+	}
+	if x.Judge.Entry.Level < feature.EarlierSuspects || !x.Judge.LooksUp(x.Version) {
 		return
 	}
 	var suspects []*possible.Deviation
@@ -42,7 +46,8 @@ func (x FaultExcuser) suspectEarlierSteps(seq uint64) {
 		case !allowed && state != "" && st.Verdict == typesv1.Verdict_VERDICT_OK:
 			suspects = append(suspects, possible.FoundBy(possible.OfStep(t, earlier), x.Version.Key.Version))
 		}
-		if state = t.To; state == st.T.To {
+		state = t.To
+		if state == st.T.To {
 			state, suspects = "", nil
 		}
 	}
