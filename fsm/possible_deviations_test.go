@@ -402,6 +402,18 @@ func TestAStepThatIsSentAgainEndsThePossibleDeadlineThatItMeets(t *testing.T) {
 	})
 }
 
+// A record without a time makes the deadline seem missed, and the next record shows that the order had been shipped by its own time.
+func TestADeadlineThatOneStepFindsAndWithdrawsIsNotExcused(t *testing.T) {
+	const paid, dropped = "begin; pay t=2s; ", "ship t=3s missing=dropped; "
+	delivered := strings.Repeat("minutes_later; ", 13) + "note at=db/1; deliver>delivered from=shipped "
+	playStanding(t, feature.PairedWithdrawals, []rentalCase{
+		{"without a missing step", "depot", paid + delivered + "t=4s", "__missed__ soon=1", ""},
+		{"after a restore", "depot", paid + "restore; " + delivered + "t=4s", "__missed__ soon=1", ""},
+		{"after a dropped step", "depot", paid + dropped + delivered + "t=4s", "__missed__ soon=1", ""},
+		{"too late", "depot", paid + dropped + delivered + "t=64m", `__missed__; rule "soon" is overdue (dropped) ?2`, ""},
+	})
+}
+
 func TestAStepEndsAPossibleDeadlineFromBeforeTheUpgrade(t *testing.T) {
 	r := newRental(t, "depot", feature.MetAfterAll-1)
 	r.play("begin; pay t=2s; restore; wait; upgrade; ship t=3s")

@@ -313,6 +313,8 @@ const (
 	CountedDeadlines = 13
 	// ClearedDeviations: the withdrawal of a step from before an expired acceptance does not lower the count of the steps after it.
 	ClearedDeviations = 13
+	// PairedWithdrawals: a missed deadline that the same step finds and withdraws is not excused, so that its withdrawal has a finding.
+	PairedWithdrawals = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"math/bits"
+	"slices"
 	"strings"
 	"time"
 
@@ -138,12 +139,10 @@ func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Insta
 		j.redateFindingToGap(j.attributeFinding(f, sv, in), key, in, f)
 	}
 	x := FaultExcuser{j, sv, key, in}
-	for _, f := range res.Findings {
-		if x.ExcusesDeadline(f) {
-			continue
-		}
-		undecided := x.leavesDeadlineUndecided(f) || x.leavesRaceUndecided(f, &res) || x.excusesDeadlineBySkew(f)
-		if undecided {
+	for i, f := range res.Findings {
+		// A finding that the same result withdraws needs no excuse. Its withdrawal alone would cancel the finding of another instance.
+		isTakenBack := j.Entry.Level >= feature.PairedWithdrawals && withdrawsDeadline(res.Findings[i+1:], f)
+		if !isTakenBack && x.excusesFinding(f, &res) {
 			continue
 		}
 		if f.Kind == rules.Unchecked {
@@ -162,6 +161,19 @@ func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Insta
 			j.CountAndReportFinding(version, key, in, f, silent)
 		}
 	}
+}
+
+// excusesFinding makes a possible deviation of f, a finding of the result res, if a missing step, an unproved order or clock skew could
+// explain it. It reports whether it did so.
+func (x FaultExcuser) excusesFinding(f *typesv1.Finding, res *rules.Result) bool {
+	return x.ExcusesDeadline(f) || x.leavesDeadlineUndecided(f) || x.leavesRaceUndecided(f, res) || x.excusesDeadlineBySkew(f)
+}
+
+// withdrawsDeadline reports whether one of the findings is the withdrawal of missed, the finding of a deadline or a timeout.
+func withdrawsDeadline(findings []*typesv1.Finding, missed *typesv1.Finding) bool {
+	return missed.Deadline != nil && slices.ContainsFunc(findings, func(f *typesv1.Finding) bool {
+		return f.Withdrawn && f.SpecVersion == missed.SpecVersion && faultOf(f) == faultOf(missed)
+	})
 }
 
 // ListOnce records which entry of the list of deviations stands for each unchecked finding in res, a result of the rules of a version for
