@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -19,6 +20,9 @@ import (
 type link struct {
 	net.Conn
 	perSecond int64
+	// closed is done once the link is closed. That ends a transmission, since the time of a synctest stops with its test.
+	closed context.Context
+	cancel context.CancelFunc
 
 	mu     sync.Mutex // guards the fields below
 	room   *sync.Cond
@@ -31,6 +35,7 @@ const linkQueue = 1 << 20
 
 func newLink(c net.Conn, perSecond int64) *link {
 	l := &link{Conn: c, perSecond: perSecond}
+	l.closed, l.cancel = context.WithCancel(context.Background())
 	l.room = sync.NewCond(&l.mu)
 	go l.run()
 	return l
@@ -49,10 +54,14 @@ func (l *link) run() {
 		}
 		b := l.queue[0]
 		l.mu.Unlock()
-		time.Sleep(time.Duration(int64(len(b)) * int64(time.Second) / l.perSecond))
+		select {
+		case <-time.After(time.Duration(int64(len(b)) * int64(time.Second) / l.perSecond)):
+		case <-l.closed.Done():
+			return
+		}
 		_, err := l.Conn.Write(b)
 		l.mu.Lock()
-		l.queue, l.queued, l.err = l.queue[1:], l.queued-len(b), err
+		l.queue, l.queued, l.err = l.queue[1:], l.queued-len(b), cmp.Or(l.err, err)
 		l.mu.Unlock()
 		l.room.Broadcast()
 	}
@@ -73,12 +82,28 @@ func (l *link) Write(b []byte) (int, error) {
 }
 
 func (l *link) Close() error {
+	l.cancel()
 	err := l.Conn.Close()
 	l.mu.Lock()
 	l.err = net.ErrClosed
 	l.mu.Unlock()
 	l.room.Broadcast()
 	return err
+}
+
+// A link that was closed during a transmission would sleep for ever, and synctest would fail the test that has used it.
+func TestAClosedLinkStopsTransmitting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, _ := net.Pipe()
+		l := newLink(near, 1)
+		if _, err := l.Write([]byte("slow")); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if err := l.Close(); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 // besideCopies returns how long entries take on a link of 1 Gbit/s while a node is rebuilt, with
