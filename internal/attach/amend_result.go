@@ -60,7 +60,8 @@ func (s *specAmendment) describeGuard(amended *Spec) {
 	}
 	for i, step := range s.amended.Steps {
 		if step.Spec == g.Name && step.ActionName() == "row" {
-			g.AnyUpdateIsAStep = strings.HasSuffix(s.amended.Text(amend.StepPath(i).To("when")), `e.op == "u"`)
+			when := s.amended.Text(amend.StepPath(i).To("when"))
+			g.AnyUpdateIsAStep = !strings.Contains(when, "e.before") // only the old row tells what has changed
 		}
 	}
 }

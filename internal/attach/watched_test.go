@@ -399,21 +399,30 @@ func TestARowThatWasDeletedIsNotStuck(t *testing.T) {
 	}
 }
 
-// The table logs its old rows only after the first run.
+// The table logs its old rows only after the first run. In between, a person may have edited the condition of the mapping's step.
 func TestAnAmendmentDescribesTheDeadlinesOfItsFiles(t *testing.T) {
 	t.Parallel()
-	p := &project{T: t, dir: &Dir{Path: t.TempDir()}}
-	database, s := retriedJobs(true)
-	_, r := s.watch(t, database, time.Minute)
-	p.must(p.dir.Replace(r, guess.Options{}))
-	earlier, err := p.dir.Earlier()
-	p.must(err)
-	s.lacksOldRows = false
-	w, r := s.watch(t, database, time.Minute)
-	_, err = earlier.Amend(t.Context(), w, r, guess.Options{})
-	p.must(err)
-	got, _ := named(r.Specs[0].Rules, "leaves-working")
-	if got.Says != "A row of jobs leaves working within 1m of its run_at." || !r.Specs[0].Guard.AnyUpdateIsAStep {
-		t.Errorf("any update is a step: %t. The rule says: %s", r.Specs[0].Guard.AnyUpdateIsAStep, got.Says)
+	for edit, anyUpdate := range map[string]bool{
+		"":                                      true,
+		` && e.after.id != 0`:                   true,
+		` && e.after.run_at != e.before.run_at`: false,
+	} {
+		p := &project{T: t, dir: &Dir{Path: t.TempDir()}}
+		database, s := retriedJobs(true)
+		_, r := s.watch(t, database, time.Minute)
+		p.must(p.dir.Replace(r, guess.Options{}))
+		if edit != "" {
+			p.edit(p.dir.Mapping(), `\|\| e.op == "u"`, "$0"+edit)
+		}
+		earlier, err := p.dir.Earlier()
+		p.must(err)
+		s.lacksOldRows = false
+		w, r := s.watch(t, database, time.Minute)
+		_, err = earlier.Amend(t.Context(), w, r, guess.Options{})
+		p.must(err)
+		got, _ := named(r.Specs[0].Rules, "leaves-working")
+		if got.Says != "A row of jobs leaves working within 1m of its run_at." || r.Specs[0].Guard.AnyUpdateIsAStep != anyUpdate {
+			t.Errorf("with %q, any update is a step: %t. The rule says: %s", edit, r.Specs[0].Guard.AnyUpdateIsAStep, got.Says)
+		}
 	}
 }
