@@ -58,12 +58,23 @@ func (s *specAmendment) describeGuard(amended *Spec) {
 	if states := s.amended.List(amend.StepPath(s.amended.ownPlace(g.Name)).To("forget_in")); states != nil {
 		g.DeletedIn = states
 	}
+	g.UpdatesRenew = slices.ContainsFunc(amended.Spec.Rules, s.isRenewedByUpdates)
+}
+
+// isRenewedByUpdates reports whether a rule is a deadline that an update can restart without a new state or due time.
+func (s *specAmendment) isRenewedByUpdates(r spec.Rule) bool {
+	const stateAndDueTime = 2
 	for i, step := range s.amended.Steps {
-		if step.Spec == g.Name && step.ActionName() == "row" {
-			when := s.amended.Text(amend.StepPath(i).To("when"))
-			g.AnyUpdateIsAStep = !strings.Contains(when, "e.before") // only the old row tells what has changed
+		if !guess.IsRenewed(r) || step.Spec != s.was.Name || !slices.Contains(r.Actions, step.ActionName()) {
+			continue
+		}
+		when := s.amended.Text(amend.StepPath(i).To("when"))
+		isAnyUpdate := !strings.Contains(when, "e.before") // only the old row tells what has changed
+		if isAnyUpdate || len(step.Data) > stateAndDueTime {
+			return true
 		}
 	}
+	return false
 }
 
 func (s *specAmendment) rules() (list []mine.Rule) {

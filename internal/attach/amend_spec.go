@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/attach/discover"
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/amend"
@@ -22,6 +23,8 @@ type specAmendment struct {
 	// draft is that of this watch alone. It is empty if the watch gave none.
 	draft *mine.Draft
 	seen  *discover.Discovery
+	// guard is that of the draft, or nil.
+	guard *guess.Guard
 	// proposed grows with the amendment. isUnknown is set if the file was edited, and nothing says what was proposed for it. Then
 	// somebody may have removed whatever the earlier run could have found.
 	proposed  *draftedSpec
@@ -49,7 +52,7 @@ func (a *Amendment) amendSpec(name string, fresh *Spec, seen *discover.Discovery
 	s := &specAmendment{Amendment: a, file: file, was: file.Spec, draft: &mine.Draft{Spec: &spec.Specification{}}, seen: seen}
 	s.standsFor = map[string][]string{}
 	if fresh != nil {
-		s.draft = fresh.Draft
+		s.draft, s.guard = fresh.Draft, fresh.Guard
 	}
 	s.proposed = draftedSpecOf(s.was)
 	if Edited(a.dir.Spec(name)) {
@@ -59,7 +62,7 @@ func (a *Amendment) amendSpec(name string, fresh *Spec, seen *discover.Discovery
 	if s.isUnknown {
 		s.proposed = &draftedSpec{Timeouts: map[string]string{}}
 	}
-	for _, stage := range []func() error{s.addMoves, s.addStays, s.amendTimeouts, s.amendRules, s.judge} {
+	for _, stage := range []func() error{s.addMoves, s.addStays, s.amendTimeouts, s.amendRules, s.dropEarlyTimeouts, s.judge} {
 		if err := stage(); err != nil {
 			return nil, err
 		}
@@ -152,6 +155,30 @@ func (s *specAmendment) amendTimeouts() error {
 		}
 		s.proposed.Timeouts[r.State] = spec.FormatDuration(r.Timeout)
 		s.note(Added, "%s The limit was %s.", r.Says, cmp.Or(written, "none"))
+	}
+	return nil
+}
+
+// dropEarlyTimeouts switches off the timeouts that would accuse work before it is due, if nobody has changed them and a deadline of the
+// file takes their place.
+func (s *specAmendment) dropEarlyTimeouts() error {
+	if s.guard == nil {
+		return nil
+	}
+	deadlines := &spec.Specification{Rules: s.file.Spec.Rules}
+	for _, state := range slices.Sorted(maps.Keys(s.file.Spec.Timeouts)) {
+		limit := s.file.Spec.Timeouts[state]
+		written := spec.FormatDuration(limit)
+		isProposed := limit > 0 && written == s.proposed.Timeouts[state]
+		if !isProposed || !guess.IsTimed(deadlines, state) || !s.guard.AccusesScheduledWork(state, limit) {
+			continue
+		}
+		const why = "rows wait there until they are due"
+		if err := s.file.SetTimeout(state, 0, s.comment+": "+why); err != nil {
+			return err
+		}
+		s.proposed.Timeouts[state] = spec.FormatDuration(0)
+		s.note(Removed, "the timeout of %s in %s, since %s", written, state, why)
 	}
 	return nil
 }

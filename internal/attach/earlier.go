@@ -120,6 +120,9 @@ func (e *Earlier) Prepare(plan *guess.Plan, o guess.Options) error {
 	for _, n := range plan.Nodes {
 		if !e.isSketch(root.Name) {
 			n.KeepState(e.mapping.ownStep(n.Name).State)
+			if file := e.specs[n.Name]; file != nil {
+				n.KeepDeadlines(file.Spec.Rules)
+			}
 		}
 	}
 	return nil

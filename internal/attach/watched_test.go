@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/testkit/tables"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // A script is the transactions of a watch, with the times of their commits. Each NOW in a transaction is that time.
@@ -22,6 +23,10 @@ type script struct {
 	times []time.Time
 	// lacksOldRows is set if an update has only the key of its old row, as without REPLICA IDENTITY FULL.
 	lacksOldRows bool
+	// earlier, unless it is nil, has the files that the watch will amend.
+	earlier *Earlier
+	// earlierRules stand for those of such files.
+	earlierRules []spec.Rule
 }
 
 // each adds a transaction for each of so many ids, which stand for #.
@@ -57,6 +62,12 @@ func (s *script) watch(t *testing.T, database string, lasted time.Duration) (Wat
 	plan, err := guess.New(db.Tables[0], db.Tables, guess.Options{}, db.Sample)
 	if err != nil {
 		t.Fatal(err)
+	}
+	plan.Nodes[0].KeepDeadlines(s.earlierRules)
+	if s.earlier != nil {
+		if err := s.earlier.Prepare(plan, guess.Options{}); err != nil {
+			t.Fatal(err)
+		}
 	}
 	w := Watch{Plan: plan, Recording: s.recording(db), End: start.Add(lasted), Log: slog.New(slog.DiscardHandler)}
 	r, err := w.Draft(t.Context())
@@ -381,7 +392,7 @@ func TestAnUpdateDoesNotHideAStuckJob(t *testing.T) {
 				t.Errorf("without old rows: %t. %v break %s, want %v:\n%s", lacksOldRows, got, name, want, draft.Text)
 			}
 		}
-		if draft.Guard.AnyUpdateIsAStep != lacksOldRows || !lacksOldRows && flaggedUntil(t, w, r, w.End) != 3 {
+		if draft.Guard.UpdatesRenew != lacksOldRows || !lacksOldRows && flaggedUntil(t, w, r, w.End) != 3 {
 			t.Errorf("without old rows: %t. The mapping is\n%s", lacksOldRows, r.Mapping())
 		}
 	}
@@ -421,8 +432,8 @@ func TestAnAmendmentDescribesTheDeadlinesOfItsFiles(t *testing.T) {
 		_, err = earlier.Amend(t.Context(), w, r, guess.Options{})
 		p.must(err)
 		got, _ := named(r.Specs[0].Rules, "leaves-working")
-		if got.Says != "A row of jobs leaves working within 1m of its run_at." || r.Specs[0].Guard.AnyUpdateIsAStep != anyUpdate {
-			t.Errorf("with %q, any update is a step: %t. The rule says: %s", edit, r.Specs[0].Guard.AnyUpdateIsAStep, got.Says)
+		if got.Says != "A row of jobs leaves working within 1m of its run_at." || r.Specs[0].Guard.UpdatesRenew != anyUpdate {
+			t.Errorf("with %q, any update is a step: %t. The rule says: %s", edit, r.Specs[0].Guard.UpdatesRenew, got.Says)
 		}
 	}
 }

@@ -44,8 +44,8 @@ type Guard struct {
 	BrieflyTimed []string
 	// Lingering has an entry for each state for which a time limit was proposed.
 	Lingering []Lingering
-	// AnyUpdateIsAStep is set if an update that changes nothing for the rules still renews the deadlines of its row.
-	AnyUpdateIsAStep bool
+	// UpdatesRenew is set if an update that keeps the state and the due time can still renew the deadline of its row.
+	UpdatesRenew bool
 	// DeletedIn has the states in which a row may be deleted. It is nil for a child.
 	DeletedIn []string
 	// Changes counts the beginnings and the changes of state that were watched.

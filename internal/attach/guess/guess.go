@@ -84,6 +84,8 @@ type Node struct {
 	journal *History
 	// earlierState is that of KeepState.
 	earlierState string
+	// hasRowDeadlines is set by KeepDeadlines.
+	hasRowDeadlines bool
 
 	// The other fields are set by Observe.
 

@@ -3,6 +3,8 @@ package guess
 import (
 	"regexp"
 	"slices"
+
+	"github.com/spexio/spex/spec"
 )
 
 // KeepState has Observe make the state of a node of the columns that an earlier mapping reads for it. Another watch might suggest
@@ -32,6 +34,12 @@ func (n *Node) restoreState() {
 	n.sides = where(slices.Concat(n.state, n.sides), func(a *axis) bool { return !a.isMark && !kept.has(a.column) && n.hasOldRows })
 	n.state = kept
 	n.History = nil
+}
+
+// KeepDeadlines has the deadlines of a node start with rowAction if those among some earlier rules do, as in files of v0.7.0. The
+// amended mapping then needs no further step.
+func (n *Node) KeepDeadlines(earlier []spec.Rule) {
+	n.hasRowDeadlines = slices.ContainsFunc(earlier, func(r spec.Rule) bool { return isRenewedBy(rowAction, r) })
 }
 
 // Column reports whether the database has a table, and whether that has a column.

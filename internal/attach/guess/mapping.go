@@ -104,8 +104,12 @@ func (m *mappingText) instance(g *Guard) {
 	if len(g.Stays()) > 0 {
 		atCommit = commitAction
 	}
-	if data := dataText(g.dataOf(rowAction)); data != "" {
-		opening = fmt.Sprintf("\n      %s: {data: %s%s}", rowAction, data, g.openingTime())
+	for _, action := range g.rowActions() {
+		keys := "data: " + dataText(g.dataOf(action))
+		if g.startsDeadlines(action) {
+			keys += ", time: " + inFlow(g.openingTime())
+		}
+		opening += fmt.Sprintf("\n      %s: {%s}", action, keys)
 	}
 	m.step(n, n, fmt.Sprintf("Each row of %s is an instance.", n.Table.Name),
 		"when", when, "id", scalar(idOf(n, after, n.Table.Key)), "state", scalar(state), "since", n.Since.value(), "from", from,
@@ -154,19 +158,24 @@ func (m *mappingText) values(g *Guard) {
 		m.step(n, n, "Each change of "+a.column+" is an action, named after both values.",
 			"when", scalar(changed(a.column)), "id", id, "action", scalar(name), "on_delete", "skip")
 	}
-	var columns []string
-	for _, d := range g.dataOf(rowAction) {
-		columns = append(columns, d.columns...)
+	for _, name := range g.rowActions() {
+		var columns []string
+		for _, d := range g.dataOf(name) {
+			columns = append(columns, d.columns...)
+		}
+		update := isUpdate
+		if n.hasOldRows || g.startsDeadlines(name) && n.tellsChanges() {
+			update = changed(columns...)
+		}
+		m.step(n, n, rowComments[name],
+			"when", scalar(isInsert+" || "+update), "id", id, "action", action(name), "data", dataText(g.dataOf(name)), "on_delete", "skip")
 	}
-	if len(columns) == 0 {
-		return
-	}
-	update := isUpdate
-	if n.hasOldRows || g.hasDeadlines() && n.tellsChanges() {
-		update = changed(columns...)
-	}
-	m.step(n, n, "One change of a row is one step, whose values rules read as data.NAME and as last.row.NAME.",
-		"when", scalar(isInsert+" || "+update), "id", id, "action", action(rowAction), "data", dataText(g.dataOf(rowAction)), "on_delete", "skip")
+}
+
+// rowComments explains the steps of Guard.rowActions.
+var rowComments = map[string]string{
+	rowAction: "One change of a row is one step, whose values rules read as data.NAME and as last.row.NAME.",
+	dueAction: "A new state or due time ends the deadline of a row, and may start another.",
 }
 
 func ignore(values []string) string {

@@ -31,8 +31,8 @@ func (g *Guard) Stays() (stays []Stay) {
 			stays = append(stays, Stay{Action: action, Of: g.Node, IsMove: true})
 		}
 	}
-	if len(g.dataOf(rowAction)) > 0 {
-		stays = append(stays, Stay{Action: rowAction, Of: g.Node})
+	for _, action := range g.rowActions() {
+		stays = append(stays, Stay{Action: action, Of: g.Node})
 	}
 	for _, t := range g.tallies {
 		stays = append(stays, Stay{Action: t.add(), Of: t.of}, Stay{Action: t.remove(), Of: t.of})
@@ -65,4 +65,9 @@ func (p *Plan) isForced(n *Node) bool {
 
 func (g *Guard) dataOf(action string) []*datum {
 	return where(g.data, func(d *datum) bool { return d.action == action })
+}
+
+// rowActions returns the actions that send columns of an instance's own row.
+func (g *Guard) rowActions() []string {
+	return where([]string{rowAction, dueAction}, func(action string) bool { return len(g.dataOf(action)) > 0 })
 }

@@ -8,11 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/internal/attach/invariant"
 	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/verdict/amend"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
@@ -28,14 +26,6 @@ const leastLimit = time.Minute
 // One wait in so many does not set a limit: its instance may have been stuck, and repaired.
 const rarely = 200
 
-var (
-	// dueWords name the column before whose time a row is not to be worked on.
-	dueWords = vocabularyOf(`scheduled schedule run due next available execute perform process deliver send visible after before
-		eta planned wake fire retry earliest`)
-	// startedWords name the time at which a worker has taken a row.
-	startedWords = vocabularyOf("started start begun running processing locked claimed picked attempted")
-)
-
 // A clock says what the times in the rows of a node mean.
 type clock struct {
 	*Node
@@ -50,6 +40,8 @@ type clock struct {
 	stamp map[string]string
 	// mayBeEarly has the states in which a row may be before it is due.
 	mayBeEarly map[string]bool
+	// dueUse has, for each state, how rows treat their due time there. It is empty without a due column.
+	dueUse map[string]dueUse
 }
 
 func (n *Node) clockOf(u usage, now time.Time) *clock {
@@ -74,47 +66,18 @@ func (n *Node) clockOf(u usage, now time.Time) *clock {
 				c.stamp[state] = cmp.Or(c.stamp[state], column)
 			}
 		}
-		c.mayBeEarly[state] = c.due != "" && !c.hasStarted(state)
+	}
+	if c.due == "" {
+		return c
+	}
+	c.dueUse = map[string]dueUse{}
+	for _, state := range u.waitingStates() {
+		c.dueUse[state] = c.dueUseOf(state)
+	}
+	for _, state := range u.states {
+		c.mayBeEarly[state] = !c.hasStarted(state)
 	}
 	return c
-}
-
-// dueColumn returns the time for which rows are scheduled, or "". Rows that wait for a time say more than its name does.
-func (c *clock) dueColumn() (best string) {
-	if c.journal != nil {
-		return ""
-	}
-	most := 0
-	for _, column := range slices.DeleteFunc(columnNames(c.Table, isTime), bookkeepingWords.in) {
-		score := 0
-		if c.isAwaited(column) {
-			score += 3
-		}
-		if dueWords.in(column) {
-			score += 2
-		}
-		isItsName := func(state string) bool { return plain(state) == c.markOf(column).word }
-		if mayBeStamp := startedWords.in(column) || slices.ContainsFunc(c.states, isItsName); mayBeStamp {
-			score--
-		}
-		if score > most {
-			best, most = column, score
-		}
-	}
-	return best
-}
-
-// isAwaited reports whether a time lies ahead in some rows, but in none that has finished, as a time of expiry would.
-func (c *clock) isAwaited(column string) bool {
-	ahead := where(c.seen.versions, func(row schema.Row) bool { return sampledTime(row[column]).Sub(c.now) > leastLimit })
-	hasFinished := func(state string) bool { return c.isFinal(state) && !isCalledOff(state) }
-	return len(ahead) > 0 && !slices.ContainsFunc(c.state.values(ahead), hasFinished)
-}
-
-// hasStarted reports whether the stamp of a state is one such as started_at, and no row was there before it was due.
-func (c *clock) hasStarted(state string) bool {
-	isAhead := func(row schema.Row) bool { return c.state.of(row) == state && sampledTime(row[c.due]).After(c.now) }
-	return startedWords.in(c.stamp[state]) && !slices.ContainsFunc(c.seen.versions, isAhead)
 }
 
 // A wait is one stay of a row in a state, which has ended.
@@ -382,7 +345,11 @@ func (g *Guard) Overdue(state string, limit time.Duration) []mine.Exception {
 	if g.clock == nil {
 		return nil
 	}
-	return g.clock.overdue(state, g.clock.waitsIn(state).open, limit)
+	c := g.clock
+	if c.mayBeEarly[state] {
+		c = c.withoutDue()
+	}
+	return c.overdue(state, c.waitsIn(state).open, limit)
 }
 
 // Lingering has the rows that have been in a state for over a day, whatever its limit.
@@ -397,11 +364,6 @@ type Lingering struct {
 func (c *clock) lingering(state string, heldOut func(id string) bool) Lingering {
 	watched, came := c.ofWatch(state, heldOut)
 	_, _, longest := watched.spread()
-	isEarly := func(row schema.Row, at time.Time) bool { return sampledTime(row[c.due]).Sub(at) > sameTick }
-	leftEarly := where(c.seen.updates, func(u schema.Change) bool {
-		m := c.moveOf(u)
-		return m.from == state && m.to != state && !isCalledOff(m.to) && isEarly(u.Before, u.Time)
-	})
 	open, unfinished := map[string]time.Time{}, 0
 	for _, row := range where(c.seen.latest, func(row schema.Row) bool { return c.state.of(row) == state }) {
 		key := identity(c.Table, row)
@@ -411,7 +373,7 @@ func (c *clock) lingering(state string, heldOut func(id string) bool) Lingering 
 		case came[key]:
 			unfinished++
 		case since.IsZero():
-		case len(leftEarly) >= many:
+		case c.dueUse[state].leftEarly >= many:
 			open[key] = since
 		default:
 			open[key] = c.began(row, state)
@@ -424,9 +386,14 @@ func (c *clock) lingering(state string, heldOut func(id string) bool) Lingering 
 	}
 }
 
+// waitingStates returns the states from which instances are meant to go on.
+func (u usage) waitingStates() []string {
+	return where(u.states, func(state string) bool { return len(u.next(state)) > 0 && !isCalledOff(state) })
+}
+
 // addWaits gives a timeout to each state that instances leave in time.
 func (gs *Guards) addWaits(g *Guard, u usage, heldOut func(id string) bool) {
-	states := where(u.states, func(state string) bool { return len(u.next(state)) > 0 && !isCalledOff(state) })
+	states := u.waitingStates()
 	if len(states) == 0 {
 		return
 	}
@@ -437,22 +404,19 @@ func (gs *Guards) addWaits(g *Guard, u usage, heldOut func(id string) bool) {
 	}
 	c := g.clockOf(u, gs.end)
 	g.clock = c
-	g.AnyUpdateIsAStep = !g.tellsChanges()
+	g.UpdatesRenew = !g.tellsChanges() || g.hasRowDeadlines
 	for _, state := range states {
-		h, why := c.timeout(state, heldOut)
-		if strings.Contains(h.Warning, briefWarning) {
+		limits, why := c.limitsOf(state, heldOut)
+		if why != "" {
+			g.Untimed = append(g.Untimed, Untimed{state, why})
+			continue
+		}
+		if strings.Contains(limits[0].Warning, briefWarning) {
 			g.BrieflyTimed = append(g.BrieflyTimed, state)
 		}
-		if why == "" {
-			g.Lingering = append(g.Lingering, c.lingering(state, heldOut))
-		}
-		switch {
-		case why != "":
-			g.Untimed = append(g.Untimed, Untimed{state, why})
-		case c.mayBeEarly[state]:
-			gs.add(g, c.afterDue(h), question)
-		default:
-			gs.add(g, proposal{Hint: h}, question)
+		g.Lingering = append(g.Lingering, c.lingering(state, heldOut))
+		for _, limit := range limits {
+			gs.add(g, limit, question)
 		}
 	}
 	if a := gs.answerTo(question); a != nil && len(g.Untimed) > 0 {
@@ -462,46 +426,3 @@ func (gs *Guards) addWaits(g *Guard, u usage, heldOut func(id string) bool) {
 
 // Untimed is a state that instances leave, and that has no timeout.
 type Untimed struct{ State, Why string }
-
-// afterDue turns a timeout into a deadline that counts from the time for which a row is scheduled. Each change of the row renews it.
-func (c *clock) afterDue(h mine.Hint) proposal {
-	state := c.stateDatum()
-	due := &datum{action: rowAction, name: c.due, kind: typesv1.DataType_DATA_TYPE_TIME, of: c.Node, columns: []string{c.due}, value: c.timeValue(c.due)}
-	at := field("data", c.due)
-	isLater := at + " > time"
-	if column := c.Table.Column(c.due); !column.NotNull || column.Epoch != "" {
-		isLater = "has(" + at + ") && " + isLater
-	}
-	h.Actions, h.Expect = []string{rowAction}, []string{rowAction}
-	h.When = invariant.Among(field("data", state.name), []string{h.State})
-	h.Within = fmt.Sprintf(`(%s ? %s - time : duration("0s")) + duration(%q)`, isLater, at, spec.FormatDuration(h.Timeout))
-	h.Description += " of its " + c.due
-	h.Name = "leaves-" + h.State
-	h.State, h.Timeout = "", 0
-	return proposal{Hint: h, data: []*datum{state, due}}
-}
-
-func (g *Guard) hasDeadlines() bool {
-	return slices.ContainsFunc(g.Hints, func(h mine.Hint) bool { return IsRenewed(h.Rule.Rule) })
-}
-
-// IsRenewed reports whether a rule is a deadline that each step of the instance's row starts anew.
-func IsRenewed(r spec.Rule) bool {
-	return slices.Contains(r.Actions, rowAction) && slices.Contains(r.Expect, rowAction)
-}
-
-// openingTime continues the opening of a row with the time from which the deadline of an existing row counts, or is empty.
-func (g *Guard) openingTime() string {
-	if !g.hasDeadlines() {
-		return ""
-	}
-	c := g.clock
-	value := g.timeValue(cmp.Or(g.Since.Column, c.created, c.due))
-	for _, state := range c.states {
-		if stamp := c.stamp[state]; g.Since.Column == "" && stamp != "" && c.mayBeEarly[state] && len(c.next(state)) > 0 {
-			isThere := invariant.Among(g.state.expression(after), []string{state}) + " && " + g.markOf(stamp).test(after, true)
-			value = fmt.Sprintf("%s ? %s : (%s)", isThere, field(after, stamp), value)
-		}
-	}
-	return ", time: " + inFlow(value)
-}

@@ -54,10 +54,11 @@ every rule and every reason. If tables were prepared that no rule needs, DIR/tri
 that back; 'spex ingest' works with or without it.
 
 When the application changes, run the command again with --amend. It then keeps the files, and
-shows what it changes. It adds the new transitions, tables, columns and rules, and switches off a
-rule whose column is gone, or that most watched rows break. Acceptances, edits by hand and the
-earlier options stay; DIR/drafted.json remembers what was proposed. Files that nobody has edited
-are still replaced if their watch was too short, or if a table has got another meaning.
+shows what it changes. It adds the new transitions, tables, columns and rules, and switches off
+a rule whose column is gone, or that most watched rows break, and a timeout that passes before
+rows are due. Acceptances, edits by hand and the earlier options stay; DIR/drafted.json
+remembers what was proposed. Files that nobody has edited are still replaced if their watch was
+too short, or if a table has got another meaning.
 
 Without --amend, a second run replaces the files. It fails if one was edited, unless you add
 --replace.
@@ -88,7 +89,8 @@ Django's content types has their ids, so attach again for a database with other 
 
 A state gets a time limit once 30 waits in it have ended, unless many rows rest there. The
 limit is twice the longest usual wait, and at least a minute. An old row may show only how long
-several states took together. If a column says when work is due, the limit counts from then.
+several states took together. If a column says when work is due, the limit counts from then,
+unless the watch shows that rows wait for that time only in other states.
 
 The sample has up to 2,000 rows with all their children; half are those with the highest keys.
 A child table of over 64 MB needs an index on its key, or the sample leaves it out. The watch

@@ -54,8 +54,8 @@ func (r *result) warnings() (notes sentences) {
 			notes.add("Warning: these rows have been in %s for over a day, and no limit finds them: %s. Set a timeout if they are stuck.",
 				l.State, shortList(ids))
 		}
-		if s.Guard.AnyUpdateIsAStep && slices.ContainsFunc(s.Spec.Rules, guess.IsRenewed) {
-			notes.add("Warning: any update of a row of %s restarts its deadline, so a stuck row that is still updated is not found. "+
+		if s.Guard.UpdatesRenew && slices.ContainsFunc(s.Spec.Rules, guess.IsRenewed) {
+			notes.add("Warning: an update of a row of %s can restart its deadline, so a stuck row that is still updated is not found. "+
 				"To find it, give the table REPLICA IDENTITY FULL, and attach without --amend.", s.Guard.Table.Name)
 		}
 	}

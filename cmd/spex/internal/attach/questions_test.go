@@ -49,12 +49,12 @@ func TestADeadlineThatAnyUpdateRestartsIsNamed(t *testing.T) {
 		rules     []spec.Rule
 		want      bool
 	}{{true, []spec.Rule{deadline}, true}, {false, []spec.Rule{deadline}, false}, {true, nil, false}} {
-		g := &guess.Guard{Node: &guess.Node{Name: "job", Table: &schema.Table{Name: "jobs"}}, AnyUpdateIsAStep: c.anyUpdate}
+		g := &guess.Guard{Node: &guess.Node{Name: "job", Table: &schema.Table{Name: "jobs"}}, UpdatesRenew: c.anyUpdate}
 		guards := &guess.Guards{Plan: &guess.Plan{Nodes: []*guess.Node{g.Node}}}
 		draft := &mine.Draft{Spec: &spec.Specification{Rules: c.rules}}
 		r := &result{Result: &attach.Result{Guards: guards, Specs: []*attach.Spec{{Draft: draft, Guard: g}}}}
 		r.watch.Recording = &attach.Recording{}
-		if got := strings.Join(r.warnings(), "\n"); strings.Contains(got, "any update of a row of jobs restarts") != c.want {
+		if got := strings.Join(r.warnings(), "\n"); strings.Contains(got, "an update of a row of jobs can restart") != c.want {
 			t.Errorf("%+v gives\n%s", c, got)
 		}
 	}
