@@ -118,6 +118,18 @@ func TestAStateKeepsItsDueTimeIfRowsMayWaitThere(t *testing.T) {
 	}
 }
 
+// The database is new, so no visit has been due yet. Some were opened early.
+func TestAStateThatRowsOnlyPassNeedsNoRowThatWasDue(t *testing.T) {
+	t.Parallel()
+	s := new(script).each(1000, 120, 0, "+visits # pending NOW NOW "+ago(-24*time.Hour))
+	s.each(1000, 120, time.Second, "visits # status=confirmed updated_at=NOW")
+	s.each(1000, 5, 2*time.Second, "visits # status=open updated_at=NOW")
+	_, r := s.watch(t, "visits: *id status:text created_at:time updated_at:time run_at:time\n", 2*time.Minute)
+	if draft := r.Specs[0]; draft.Spec.Timeouts["pending"] != time.Minute || guess.IsTimed(draft.Spec, "confirmed") {
+		t.Errorf("%s", draft.Text)
+	}
+}
+
 // amendAfter drafts files from one watch, lets a function edit them, and amends them with a second watch.
 func amendAfter(t *testing.T, first *Result, edit func(*project), database string, second *script) (*Result, *Amendment) {
 	t.Helper()

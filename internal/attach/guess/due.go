@@ -104,10 +104,11 @@ func (c *clock) dueUseOf(state string) (use dueUse) {
 		was := change.Before != nil && c.state.of(change.Before) == state
 		is := c.state.of(change.After) == state
 		since, isWatched := entered[key]
+		goesOn := was && !is && !isCalledOff(c.state.of(change.After))
 		switch {
 		case is && !was:
 			entered[key] = change.Time
-		case is || !was || !isWatched || isCalledOff(c.state.of(change.After)):
+		case !goesOn || !isWatched: // this change ends no stay that the watch has seen whole
 		case c.isEarly(change.Before, change.Time):
 			use.leftEarly++
 			use.longestPassage = max(use.longestPassage, change.Time.Sub(since))
@@ -148,24 +149,23 @@ func (c *clock) withoutDue() *clock {
 
 // limitsOf returns the time limits of a state, or the reason why it has none.
 func (c *clock) limitsOf(state string, heldOut func(id string) bool) (limits []proposal, why string) {
-	fromDue, why := c.timeout(state, heldOut)
+	limit, why := c.timeout(state, heldOut)
+	if c.mayBeEarly[state] && c.isOnlyPassed(state) {
+		if fromEntry, whyNone := c.withoutDue().timeout(state, heldOut); whyNone == "" {
+			limits = append(limits, proposal{Hint: fromEntry})
+			// The times of an old row may include its wait in another state. The timeout is then loose, and the deadline stays beside it.
+			if why != "" || fromEntry.Timeout <= limit.Timeout {
+				return limits, ""
+			}
+		}
+	}
 	switch {
 	case why != "":
 		return nil, why
-	case !c.mayBeEarly[state]:
-		return []proposal{{Hint: fromDue}}, ""
-	case !c.isOnlyPassed(state):
-		return []proposal{c.afterDue(fromDue)}, ""
+	case c.mayBeEarly[state]:
+		return append(limits, c.afterDue(limit)), ""
 	}
-	fromEntry, why := c.withoutDue().timeout(state, heldOut)
-	if why == "" {
-		limits = append(limits, proposal{Hint: fromEntry})
-	}
-	// The times of an old row may include its wait in another state. The timeout is then loose, and the deadline often passes first.
-	if why != "" || fromEntry.Timeout > fromDue.Timeout {
-		limits = append(limits, c.afterDue(fromDue))
-	}
-	return limits, ""
+	return []proposal{{Hint: limit}}, ""
 }
 
 // AccusesScheduledWork reports whether rows wait in a state for due times that lie beyond a timeout.
