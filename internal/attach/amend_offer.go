@@ -83,7 +83,7 @@ func (o *offer) objection(c *condition, r mine.Rule) string {
 	case c.compiled == nil, c.evidence.Broken > r.Broken, c.evidence.Unchecked > r.Unchecked:
 		return "it does not hold with the amended mapping"
 	case slices.ContainsFunc(o.obsolete, c.varies):
-	case slices.ContainsFunc(o.edited, c.resembles):
+	case slices.ContainsFunc(o.edited, c.resembles), o.bypassesEditedTimeout(c):
 		return onPurpose
 	case o.isNew(c):
 	case o.isUnknown:

@@ -58,6 +58,11 @@ func (s *specAmendment) describeGuard(amended *Spec) {
 	if states := s.amended.List(amend.StepPath(s.amended.ownPlace(g.Name)).To("forget_in")); states != nil {
 		g.DeletedIn = states
 	}
+	for _, timeout := range amended.Timeouts {
+		if g.WaitsForDueTime(timeout.State) {
+			g.EarlyTimeouts = append(g.EarlyTimeouts, timeout.State)
+		}
+	}
 	g.UpdatesRenew = slices.ContainsFunc(amended.Spec.Rules, s.isRenewedByUpdates)
 }
 

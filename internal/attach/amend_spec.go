@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/attach/discover"
-	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/amend"
@@ -23,8 +22,6 @@ type specAmendment struct {
 	// draft is that of this watch alone. It is empty if the watch gave none.
 	draft *mine.Draft
 	seen  *discover.Discovery
-	// guard is that of the draft, or nil.
-	guard *guess.Guard
 	// proposed grows with the amendment. isUnknown is set if the file was edited, and nothing says what was proposed for it. Then
 	// somebody may have removed whatever the earlier run could have found.
 	proposed  *draftedSpec
@@ -52,7 +49,7 @@ func (a *Amendment) amendSpec(name string, fresh *Spec, seen *discover.Discovery
 	s := &specAmendment{Amendment: a, file: file, was: file.Spec, draft: &mine.Draft{Spec: &spec.Specification{}}, seen: seen}
 	s.standsFor = map[string][]string{}
 	if fresh != nil {
-		s.draft, s.guard = fresh.Draft, fresh.Guard
+		s.draft = fresh.Draft
 	}
 	s.proposed = draftedSpecOf(s.was)
 	if Edited(a.dir.Spec(name)) {
@@ -62,7 +59,7 @@ func (a *Amendment) amendSpec(name string, fresh *Spec, seen *discover.Discovery
 	if s.isUnknown {
 		s.proposed = &draftedSpec{Timeouts: map[string]string{}}
 	}
-	for _, stage := range []func() error{s.addMoves, s.addStays, s.amendTimeouts, s.amendRules, s.dropEarlyTimeouts, s.judge} {
+	for _, stage := range []func() error{s.addMoves, s.addStays, s.amendTimeouts, s.amendRules, s.judge} {
 		if err := stage(); err != nil {
 			return nil, err
 		}
@@ -139,14 +136,14 @@ func (s *specAmendment) addStays() error {
 func (s *specAmendment) amendTimeouts() error {
 	for _, r := range s.draft.Timeouts {
 		limit, _ := s.file.Timeout(r.State)
-		written := ""
-		if _, has := s.was.Timeouts[r.State]; has || limit > 0 {
-			written = spec.FormatDuration(limit)
-		}
+		written := s.writtenTimeout(r.State)
 		if s.isUnknown && s.isOld(r.State) {
 			s.proposed.Timeouts[r.State] = "unknown"
 		}
 		isChanged := written != s.proposed.Timeouts[r.State]
+		if written == "" && s.hadDeadline(r.State) { // somebody may have raised or removed it
+			continue
+		}
 		if isChanged || r.Timeout <= limit || !slices.Contains(s.file.Spec.States(), r.State) {
 			continue
 		}
@@ -159,26 +156,23 @@ func (s *specAmendment) amendTimeouts() error {
 	return nil
 }
 
-// dropEarlyTimeouts switches off the timeouts that would accuse work before it is due, if nobody has changed them and a deadline of the
-// file takes their place.
-func (s *specAmendment) dropEarlyTimeouts() error {
-	if s.guard == nil {
-		return nil
+// writtenTimeout returns the timeout of a state in the file, or "".
+func (s *specAmendment) writtenTimeout(state string) string {
+	limit, _ := s.file.Timeout(state)
+	if _, has := s.was.Timeouts[state]; has || limit > 0 {
+		return spec.FormatDuration(limit)
 	}
-	deadlines := &spec.Specification{Rules: s.file.Spec.Rules}
-	for _, state := range slices.Sorted(maps.Keys(s.file.Spec.Timeouts)) {
-		limit := s.file.Spec.Timeouts[state]
-		written := spec.FormatDuration(limit)
-		isProposed := limit > 0 && written == s.proposed.Timeouts[state]
-		if !isProposed || !guess.IsTimed(deadlines, state) || !s.guard.AccusesScheduledWork(state, limit) {
-			continue
-		}
-		const why = "rows wait there until they are due"
-		if err := s.file.SetTimeout(state, 0, s.comment+": "+why); err != nil {
-			return err
-		}
-		s.proposed.Timeouts[state] = spec.FormatDuration(0)
-		s.note(Removed, "the timeout of %s in %s, since %s", written, state, why)
-	}
-	return nil
+	return ""
+}
+
+// hadDeadline reports whether an earlier run has proposed a deadline for a state.
+func (s *specAmendment) hadDeadline(state string) bool {
+	return slices.ContainsFunc(s.proposed.Conditions, func(d draftedCondition) bool { return d.isDeadlineIn(state) })
+}
+
+// bypassesEditedTimeout reports whether a condition is a deadline for a state whose timeout somebody has changed or removed.
+func (s *specAmendment) bypassesEditedTimeout(c *condition) bool {
+	return slices.ContainsFunc(s.was.States(), func(state string) bool {
+		return c.isDeadlineIn(state) && s.writtenTimeout(state) != s.proposed.Timeouts[state]
+	})
 }

@@ -78,7 +78,8 @@ func (c *condition) is(other draftedCondition) bool { return c.Text == other.Tex
 // resembles reports whether a condition may raise the same alarms as another.
 func (c *condition) resembles(other draftedCondition) bool {
 	if child, forbidsNewRows := strings.CutSuffix(stem(c.rule.Name), guess.TooLate); forbidsNewRows { // as any rule about those rows may
-		return slices.ContainsFunc(other.About, func(name string) bool { return strings.Contains(strings.ReplaceAll(name, "_", "-"), "-"+child) })
+		namesChild := func(name string) bool { return strings.Contains(strings.ReplaceAll(name, "_", "-"), "-"+child) }
+		return slices.ContainsFunc(other.About, namesChild)
 	}
 	if c.AtCommit || other.AtCommit {
 		return slices.Equal(c.About, other.About)
@@ -97,6 +98,11 @@ func (c *condition) varies(other *condition) bool {
 
 func (d draftedCondition) names(state string) bool {
 	return strings.Contains(d.Text, strconv.Quote(state))
+}
+
+// isDeadlineIn reports whether a drafted condition limits the time in a state. Only such a condition has a duration.
+func (d draftedCondition) isDeadlineIn(state string) bool {
+	return d.names(state) && strings.Contains(d.Text, "duration(")
 }
 
 // stateTerm returns the part of when that lists the states in which a condition applies, or "".

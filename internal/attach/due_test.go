@@ -2,6 +2,7 @@ package attach
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -64,7 +65,7 @@ func visits(bookedAhead time.Duration) (string, *script) {
 	database := "visits: *id status:text created_at:time updated_at:time run_at:time\n" +
 		oldRows(200, "done @ @ @", -bookedAhead, time.Second, 0)
 	for id := 900; id < 910; id++ {
-		database += fmt.Sprintf("+ %d confirmed %s %[2]s %s\n", id, ago(time.Hour), ago(-24*time.Hour))
+		database += fmt.Sprintf("+ %d confirmed %s %s %s\n", id, ago(time.Hour+time.Second), ago(time.Hour), ago(-24*time.Hour))
 	}
 	s := new(script).each(1000, 120, 0, "+visits # pending NOW NOW "+ago(-10*time.Second))
 	s.each(1000, 120, time.Second, "visits # status=confirmed updated_at=NOW")
@@ -104,9 +105,9 @@ func TestADueTimeExcusesOnlyTheStateThatWaitsForIt(t *testing.T) {
 func TestAStateKeepsItsDueTimeIfRowsMayWaitThere(t *testing.T) {
 	t.Parallel()
 	database, s := visits(0)
-	s.each(2000, 1, 12*time.Second, "+visits # pending NOW NOW "+ago(-time.Hour))
+	s.each(2000, 3, 12*time.Second, "+visits # pending NOW NOW "+ago(-time.Hour))
 	if _, r := s.watch(t, database, 30*time.Second); r.Specs[0].Spec.Timeouts["pending"] > 0 {
-		t.Errorf("one visit still waits in pending:\n%s", r.Specs[0].Text)
+		t.Errorf("three visits still wait in pending:\n%s", r.Specs[0].Text)
 	}
 
 	// A test suite runs its jobs at once, whenever they are due.
@@ -130,12 +131,58 @@ func TestAStateThatRowsOnlyPassNeedsNoRowThatWasDue(t *testing.T) {
 	}
 }
 
-// amendAfter drafts files from one watch, lets a function edit them, and amends them with a second watch.
-func amendAfter(t *testing.T, first *Result, edit func(*project), database string, second *script) (*Result, *Amendment) {
+func TestOneStuckRowDoesNotExcuseItsState(t *testing.T) {
+	t.Parallel()
+	database, s := visits(0)
+	database += fmt.Sprintf("+ 950 pending %s %[1]s %s", ago(5*time.Minute), ago(-24*time.Hour))
+	_, r := s.watch(t, database, time.Minute)
+	if got, _ := named(r.Specs[0].Timeouts, "timeout-pending"); got.Broken != 1 || got.Exceptions[0].ID != "visit-950" {
+		t.Errorf("%s", r.Specs[0].Text)
+	}
+}
+
+// Each job works for five seconds. Ten start three seconds early, so they become due while they work.
+func TestWorkThatOutlastsItsDueTimeDoesNotWaitForIt(t *testing.T) {
+	t.Parallel()
+	database := "jobs: *id status:text created_at:time updated_at:time run_at:time\n" + oldRows(200, "done @ @ @", 0, time.Second, 0)
+	s := new(script).each(1000, 120, 0, "+jobs # queued NOW NOW "+ago(-10*time.Second))
+	s.each(1000, 10, 7*time.Second, "jobs # status=working updated_at=NOW")
+	s.each(1010, 110, 10*time.Second, "jobs # status=working updated_at=NOW")
+	s.each(1000, 10, 12*time.Second, "jobs # status=done updated_at=NOW")
+	s.each(1010, 110, 15*time.Second, "jobs # status=done updated_at=NOW")
+	_, r := s.watch(t, database, time.Minute)
+	if timeouts := r.Specs[0].Spec.Timeouts; timeouts["working"] != time.Minute || timeouts["queued"] > 0 {
+		t.Errorf("%s", r.Specs[0].Text)
+	}
+}
+
+// Each job is retried once, and at once. A second retry would wait.
+func TestAStateBesideTheOneThatWaitsKeepsItsDueTime(t *testing.T) {
+	t.Parallel()
+	database := "jobs: *id status:text created_at:time updated_at:time run_at:time\n" + oldRows(200, "done @ @ @", 0, time.Second, 0)
+	s := new(script).each(1000, 120, 0, "+jobs # queued NOW NOW "+ago(-10*time.Second))
+	for i, state := range []string{"working", "retrying", "working", "done"} {
+		s.each(1000, 120, time.Duration(10+i)*time.Second, "jobs # status="+state+" updated_at=NOW")
+	}
+	_, r := s.watch(t, database, time.Minute)
+	draft := r.Specs[0]
+	_, hasDeadline := named(draft.Rules, "leaves-retrying")
+	if !hasDeadline || draft.Spec.Timeouts["retrying"] > 0 || draft.Spec.Timeouts["working"] == 0 {
+		t.Errorf("%s", draft.Text)
+	}
+}
+
+// An edit replaces a pattern in a specification.
+type edit struct{ pattern, replacement string }
+
+// amendAfter writes the files of a first run, edits them, and amends them with a second watch.
+func amendAfter(t *testing.T, first *Result, database string, second *script, edits ...edit) (*Result, *Amendment) {
 	t.Helper()
 	p := &project{T: t, dir: &Dir{Path: t.TempDir()}}
 	p.must(p.dir.Replace(first, guess.Options{}))
-	edit(p)
+	for _, e := range edits {
+		p.edit(p.dir.Spec(first.Specs[0].Guard.Name), e.pattern, e.replacement)
+	}
 	var err error
 	second.earlier, err = p.dir.Earlier()
 	p.must(err)
@@ -145,26 +192,48 @@ func amendAfter(t *testing.T, first *Result, edit func(*project), database strin
 	return r, a
 }
 
-// The first run finds no due time, so confirmed gets a timeout. At the second, ten visits have waited there for an hour.
-func TestAnAmendmentDropsATimeoutThatAccusesScheduledWork(t *testing.T) {
+// The first run finds no due time, so each state gets a timeout. At the second, ten visits have waited in confirmed for an hour. The
+// timeout stays, since the new deadline does not run for the visits that Spex has already.
+func TestAnAmendmentNamesATimeoutThatAccusesScheduledWork(t *testing.T) {
 	t.Parallel()
-	for edited, want := range map[string]time.Duration{"": 0, "confirmed: 5m": 5 * time.Minute} {
+	database, s := visits(0)
+	unscheduled, _, _ := strings.Cut(strings.Replace(database, "run_at", "note_at", 1), "+ 900 ")
+	_, first := s.watch(t, unscheduled, time.Minute)
+	r, _ := amendAfter(t, first, database, s)
+	draft := r.Specs[0]
+	_, hasDeadline := named(draft.Rules, "leaves-confirmed")
+	if kept, _ := named(draft.Timeouts, "timeout-confirmed"); !hasDeadline || kept.Broken != 10 {
+		t.Errorf("%d break the timeout:\n%s", kept.Broken, draft.Text)
+	}
+	if got := draft.Guard.EarlyTimeouts; !slices.Equal(got, []string{"confirmed"}) {
+		t.Errorf("the timeouts of %v are named", got)
+	}
+}
+
+func TestAnAmendmentAddsNoDeadlineBesideAnEditedTimeout(t *testing.T) {
+	t.Parallel()
+	for _, e := range []edit{{"confirmed: 1m", "confirmed: 30d"}, {"  confirmed: 1m.*\n", ""}} {
 		database, s := visits(0)
 		unscheduled, _, _ := strings.Cut(strings.Replace(database, "run_at", "note_at", 1), "+ 900 ")
 		_, first := s.watch(t, unscheduled, time.Minute)
-		if first.Specs[0].Spec.Timeouts["confirmed"] != time.Minute {
-			t.Fatalf("%s", first.Specs[0].Text)
+		r, _ := amendAfter(t, first, database, s, e)
+		if _, found := named(r.Specs[0].Rules, "leaves-confirmed"); found {
+			t.Errorf("after %q:\n%s", e, r.Specs[0].Text)
 		}
-		r, _ := amendAfter(t, first, func(p *project) {
-			if edited != "" {
-				p.edit(p.dir.Spec("visit"), "confirmed: 1m", edited)
-			}
-		}, database, s)
-		draft := r.Specs[0]
-		_, hasDeadline := named(draft.Rules, "leaves-confirmed")
-		kept, _ := named(draft.Timeouts, "timeout-confirmed")
-		if !hasDeadline || draft.Spec.Timeouts["confirmed"] != want || want > 0 && kept.Broken != 10 {
-			t.Errorf("with %q, %d break the timeout:\n%s", edited, kept.Broken, draft.Text)
+	}
+}
+
+// The first watch does not show where rows wait, so each state gets a deadline. The second would give pending a timeout.
+func TestAnAmendmentAddsNoTimeoutBesideAnEditedDeadline(t *testing.T) {
+	t.Parallel()
+	const deadline = `(?m)^  - name: leaves-pending\n(?:    .*\n)+`
+	for _, e := range []edit{{`duration\(\\"1m`, `duration(\"1h`}, {deadline, ""}} {
+		database, s := visits(0)
+		dueAtOnce := &script{text: strings.ReplaceAll(s.text, ago(-10*time.Second), ago(0)), times: s.times}
+		_, first := dueAtOnce.watch(t, database, time.Minute)
+		r, _ := amendAfter(t, first, database, s, e)
+		if r.Specs[0].Spec.Timeouts["pending"] > 0 {
+			t.Errorf("after %q:\n%s", e, r.Specs[0].Text)
 		}
 	}
 }
@@ -176,7 +245,7 @@ func TestAnAmendmentKeepsDeadlinesThatStartWithTheRow(t *testing.T) {
 	s.earlierRules = []spec.Rule{{Actions: []string{"row"}, Expect: []string{"row"}}}
 	_, first := s.watch(t, database, time.Minute)
 	s.earlierRules = nil
-	r, a := amendAfter(t, first, func(*project) {}, database, s)
+	r, a := amendAfter(t, first, database, s)
 	if len(a.Changes) > 0 || strings.Contains(string(a.Mapping()), "set_due") {
 		t.Errorf("the changes are %v:\n%s", a.Changes, a.Mapping())
 	}

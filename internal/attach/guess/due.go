@@ -73,7 +73,7 @@ func (c *clock) isAwaited(column string) bool {
 // that this is no chance.
 func (c *clock) hasStarted(state string) bool {
 	isAhead := func(row schema.Row) bool { return c.state.of(row) == state && sampledTime(row[c.due]).After(c.now) }
-	soundsStarted := runningWords.has(plain(state)) && len(c.dueUse[state].awaited) == 0
+	soundsStarted := runningWords.has(plain(state)) && c.dueUse[state].waited == 0
 	isNamed := soundsStarted || startedWords.in(c.stamp[state])
 	isShown := c.isOnlyPassed(state) && c.dueUse[state].leftEarly == 0
 	return (isNamed || isShown) && !slices.ContainsFunc(c.seen.versions, isAhead)
@@ -81,63 +81,69 @@ func (c *clock) hasStarted(state string) bool {
 
 // A dueUse is what the watch shows of the scheduled rows in one state.
 type dueUse struct {
-	// awaited has, for each row that stayed until it was due or still waits, how long before its due time it came.
-	awaited []time.Duration
+	// waited counts the rows that stayed until they were due, or that still wait.
+	waited int
 	// leftEarly counts the rows that went on before they were due, and cameLate those that had waited elsewhere and were due on arrival.
 	leftEarly, cameLate int
-	// longestPassage is the longest watched stay of those rows.
-	longestPassage time.Duration
 }
 
-// timeUntilDue is negative for a row that has no due time.
-func (c *clock) timeUntilDue(row schema.Row, at time.Time) time.Duration {
-	return sampledTime(row[c.due]).Sub(at)
+func (c *clock) isEarly(row schema.Row, at time.Time) bool {
+	return sampledTime(row[c.due]).Sub(at) > sameTick
 }
 
-func (c *clock) isEarly(row schema.Row, at time.Time) bool { return c.timeUntilDue(row, at) > sameTick }
-
-// dueUseOf returns how rows treat their due time in a state.
+// dueUseOf returns how rows treat their due time in a state. A row has waited only if it stayed far longer than those that did not: work
+// that starts early can last beyond its due time.
 func (c *clock) dueUseOf(state string) (use dueUse) {
 	entered, wasEarly := map[string]time.Time{}, map[string]bool{}
+	var untilDue []time.Duration
+	var longestWork, longestEarly time.Duration
 	for _, change := range c.seen.changes {
 		key := identity(c.Table, change.After)
 		was := change.Before != nil && c.state.of(change.Before) == state
 		is := c.state.of(change.After) == state
-		since, isWatched := entered[key]
 		goesOn := was && !is && !isCalledOff(c.state.of(change.After))
+		since, isWatched := entered[key]
+		stay := change.Time.Sub(since)
 		switch {
 		case is && !was:
 			entered[key] = change.Time
 		case !goesOn || !isWatched: // this change ends no stay that the watch has seen whole
 		case c.isEarly(change.Before, change.Time):
 			use.leftEarly++
-			use.longestPassage = max(use.longestPassage, change.Time.Sub(since))
+			longestEarly = max(longestEarly, stay)
 		case c.isEarly(change.Before, since):
-			use.awaited = append(use.awaited, c.timeUntilDue(change.Before, since))
-		case wasEarly[key]:
-			use.cameLate++
-			use.longestPassage = max(use.longestPassage, change.Time.Sub(since))
+			untilDue = append(untilDue, stay)
+		default:
+			use.cameLate += oneIf(wasEarly[key])
+			longestWork = max(longestWork, stay)
 		}
 		wasEarly[key] = wasEarly[key] || c.isEarly(change.After, change.Time)
 	}
+	use.waited = len(where(untilDue, func(stay time.Duration) bool { return stay > 2*longestWork }))
 	for _, row := range c.seen.latest {
 		key := identity(c.Table, row)
-		if c.state.of(row) != state || c.seen.deleted[key] || !c.isEarly(row, c.now) {
-			continue
-		}
-		since := cmp.Or(entered[key], c.withoutDue().began(row, state))
-		if isPassing := c.now.Sub(since) <= 2*use.longestPassage+sameTick; !isPassing {
-			use.awaited = append(use.awaited, c.timeUntilDue(row, since))
+		if c.state.of(row) == state && !c.seen.deleted[key] && c.isEarly(row, c.now) {
+			since := cmp.Or(entered[key], c.withoutDue().began(row, state))
+			use.waited += oneIf(c.now.Sub(since) > 2*max(longestWork, longestEarly)+sameTick)
 		}
 	}
 	return use
 }
 
-// isOnlyPassed reports whether the watch shows that scheduled rows wait for their time in another state, and never in this one.
+// isOnlyPassed reports whether the watch shows that scheduled rows wait for their time in another state, and not in this one. One in a
+// hundred may be stuck here, and is then an exception to the timeout.
 func (c *clock) isOnlyPassed(state string) bool {
 	use := c.dueUse[state]
-	isAwaitedIn := func(other string) bool { return len(c.dueUse[other].awaited) >= few }
-	return len(use.awaited) == 0 && use.leftEarly+use.cameLate >= many && slices.ContainsFunc(c.states, isAwaitedIn)
+	passed := use.leftEarly + use.cameLate
+	waiting := where(c.states, func(other string) bool { return other != state && c.dueUse[other].waited >= few })
+	mayWaitToo := slices.ContainsFunc(waiting, func(other string) bool { return c.leadToSameWork(state, other) })
+	return passed >= many && use.waited <= passed/100 && len(waiting) > 0 && !mayWaitToo
+}
+
+// leadToSameWork reports whether two states lead to one that is no end, as queued and retrying lead to running.
+func (c *clock) leadToSameWork(a, b string) bool {
+	isWork := func(next string) bool { return c.moves[move{b, next}] > 0 && !c.isFinal(next) && !isCalledOff(next) }
+	return slices.ContainsFunc(c.next(a), isWork)
 }
 
 // withoutDue returns a clock by which each wait begins when its row enters the state, as it does for a timeout.
@@ -168,10 +174,9 @@ func (c *clock) limitsOf(state string, heldOut func(id string) bool) (limits []p
 	return []proposal{{Hint: limit}}, ""
 }
 
-// AccusesScheduledWork reports whether rows wait in a state for due times that lie beyond a timeout.
-func (g *Guard) AccusesScheduledWork(state string, timeout time.Duration) bool {
-	isBeyond := func(untilDue time.Duration) bool { return untilDue > timeout }
-	return g.clock != nil && len(where(g.clock.dueUse[state].awaited, isBeyond)) >= few
+// WaitsForDueTime reports whether the watch has seen rows wait in a state until they are due, so that a timeout would accuse them.
+func (g *Guard) WaitsForDueTime(state string) bool {
+	return g.clock != nil && g.clock.dueUse[state].waited > 0 && g.clock.mayBeEarly[state] && !g.clock.isOnlyPassed(state)
 }
 
 // afterDue turns a timeout into a deadline that counts from the time for which a row is scheduled. A new due time renews it.

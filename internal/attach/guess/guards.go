@@ -44,6 +44,8 @@ type Guard struct {
 	BrieflyTimed []string
 	// Lingering has an entry for each state for which a time limit was proposed.
 	Lingering []Lingering
+	// EarlyTimeouts has the states in which a timeout of earlier files accuses rows that are not due yet.
+	EarlyTimeouts []string
 	// UpdatesRenew is set if an update that keeps the state and the due time can still renew the deadline of its row.
 	UpdatesRenew bool
 	// DeletedIn has the states in which a row may be deleted. It is nil for a child.

@@ -164,7 +164,7 @@ func (m *mappingText) values(g *Guard) {
 			columns = append(columns, d.columns...)
 		}
 		update := isUpdate
-		if n.hasOldRows || g.startsDeadlines(name) && n.tellsChanges() {
+		if n.hasOldRows || g.startsDeadlines(n.deadlineAction()) && n.tellsChanges() {
 			update = changed(columns...)
 		}
 		m.step(n, n, rowComments[name],

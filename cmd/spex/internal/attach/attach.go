@@ -54,11 +54,10 @@ every rule and every reason. If tables were prepared that no rule needs, DIR/tri
 that back; 'spex ingest' works with or without it.
 
 When the application changes, run the command again with --amend. It then keeps the files, and
-shows what it changes. It adds the new transitions, tables, columns and rules, and switches off
-a rule whose column is gone, or that most watched rows break, and a timeout that passes before
-rows are due. Acceptances, edits by hand and the earlier options stay; DIR/drafted.json
-remembers what was proposed. Files that nobody has edited are still replaced if their watch was
-too short, or if a table has got another meaning.
+shows what it changes. It adds the new transitions, tables, columns and rules, and switches off a
+rule whose column is gone, or that most watched rows break. Acceptances, edits by hand and the
+earlier options stay; DIR/drafted.json remembers what was proposed. Files that nobody has edited
+are still replaced if their watch was too short, or if a table has got another meaning.
 
 Without --amend, a second run replaces the files. It fails if one was edited, unless you add
 --replace.

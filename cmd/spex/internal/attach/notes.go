@@ -56,7 +56,12 @@ func (r *result) warnings() (notes sentences) {
 		}
 		if s.Guard.UpdatesRenew && slices.ContainsFunc(s.Spec.Rules, guess.IsRenewed) {
 			notes.add("Warning: an update of a row of %s can restart its deadline, so a stuck row that is still updated is not found. "+
-				"To find it, give the table REPLICA IDENTITY FULL, and attach without --amend.", s.Guard.Table.Name)
+				"To find it, attach without --amend, while the table has REPLICA IDENTITY FULL.", s.Guard.Table.Name)
+		}
+		if states := s.Guard.EarlyTimeouts; len(states) > 0 {
+			notes.add("Warning: rows of %s wait in %s until they are due, so a timeout there can accuse correct rows. "+
+				"Remove it if a deadline takes its place. A row that is there already may get that deadline only with its next change.",
+				s.Guard.Table.Name, shortList(states))
 		}
 	}
 	for _, g := range r.All {

@@ -50,12 +50,24 @@ func TestADeadlineThatAnyUpdateRestartsIsNamed(t *testing.T) {
 		want      bool
 	}{{true, []spec.Rule{deadline}, true}, {false, []spec.Rule{deadline}, false}, {true, nil, false}} {
 		g := &guess.Guard{Node: &guess.Node{Name: "job", Table: &schema.Table{Name: "jobs"}}, UpdatesRenew: c.anyUpdate}
-		guards := &guess.Guards{Plan: &guess.Plan{Nodes: []*guess.Node{g.Node}}}
-		draft := &mine.Draft{Spec: &spec.Specification{Rules: c.rules}}
-		r := &result{Result: &attach.Result{Guards: guards, Specs: []*attach.Spec{{Draft: draft, Guard: g}}}}
-		r.watch.Recording = &attach.Recording{}
-		if got := strings.Join(r.warnings(), "\n"); strings.Contains(got, "an update of a row of jobs can restart") != c.want {
+		if got := warningsOf(g, c.rules); strings.Contains(got, "an update of a row of jobs can restart") != c.want {
 			t.Errorf("%+v gives\n%s", c, got)
 		}
 	}
+}
+
+func TestATimeoutThatAccusesScheduledWorkIsNamed(t *testing.T) {
+	g := &guess.Guard{Node: &guess.Node{Name: "job", Table: &schema.Table{Name: "jobs"}}, EarlyTimeouts: []string{"queued"}}
+	if got := warningsOf(g, nil); !strings.Contains(got, "rows of jobs wait in queued until they are due") {
+		t.Error(got)
+	}
+}
+
+// warningsOf returns the warnings about a guard whose draft has some rules.
+func warningsOf(g *guess.Guard, rules []spec.Rule) string {
+	guards := &guess.Guards{Plan: &guess.Plan{Nodes: []*guess.Node{g.Node}}}
+	draft := &mine.Draft{Spec: &spec.Specification{Rules: rules}}
+	r := &result{Result: &attach.Result{Guards: guards, Specs: []*attach.Spec{{Draft: draft, Guard: g}}}}
+	r.watch.Recording = &attach.Recording{}
+	return strings.Join(r.warnings(), "\n")
 }
