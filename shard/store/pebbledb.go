@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	"github.com/spexio/spex/internal/sys/filesys"
 )
 
@@ -63,6 +64,7 @@ func openPebble(dir string, o Options, l *latch) (*pebbleDB, error) {
 		Logger:                      logger,
 		EventListener:               logger.events(),
 	}
+	opts.Experimental.CompactionScheduler = pebblekv.NewScheduler()
 	if opts.FS == nil {
 		opts.WithFSDefaults() // the disk, whose slow operations Pebble reports
 	}

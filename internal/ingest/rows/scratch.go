@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	"github.com/spexio/spex/internal/sys/filelock"
 	"github.com/spexio/spex/internal/sys/signal"
 )
@@ -69,6 +70,7 @@ func newScratch(files vfs.FS) (_ *Scratch, err error) {
 			Compression: func() *sstable.CompressionProfile { return sstable.NoCompression },
 		}
 		o.Experimental.ReadSamplingMultiplier = -1 // reads start no compactions
+		o.Experimental.CompactionScheduler = pebblekv.NewScheduler()
 		s.db, err = pebble.Open(s.dir, o)
 	}
 	if err != nil {

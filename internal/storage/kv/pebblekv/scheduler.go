@@ -1,8 +1,10 @@
 package pebblekv
 
 import (
+	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,6 +37,12 @@ type turn struct {
 	pause *time.Timer
 	// patience is the length of the last pause, or 0 if a compaction has succeeded since.
 	patience time.Duration
+}
+
+// NewScheduler returns the scheduler for one Pebble database that is no Store. It runs one compaction at a time. A database needs it
+// if its Compact is called with a context that can end, since Pebble's own scheduler may then panic: see schedule.
+func NewScheduler() pebble.CompactionScheduler {
+	return &turn{scheduler: &scheduler{free: 1}, done: func() {}}
 }
 
 func (t *turn) Register(_ int, db pebble.DBForCompaction) { t.db = db }
@@ -142,7 +150,7 @@ func (s *scheduler) grantLocked() {
 }
 
 func (t *turn) offer() {
-	if !t.db.Schedule(t) {
+	if !t.schedule() {
 		t.release()
 		return
 	}
@@ -151,6 +159,22 @@ func (t *turn) offer() {
 	defer t.mu.Unlock()
 	t.waitLocked()
 	t.grantLocked()
+}
+
+// schedule lets the database start a compaction, and reports whether it has. Pebble 2.1 remembers the compaction that waits for a place,
+// even if the context of its Compact call ends meanwhile, and then panics in Schedule. At that point it has only forgotten its choice,
+// and it releases its locks, so the next call chooses anew.
+func (t *turn) schedule() (started bool) {
+	defer func() {
+		switch cause := recover(); {
+		case cause == nil:
+		case strings.HasPrefix(fmt.Sprint(cause), "did not find manual compaction"):
+			started = t.schedule()
+		default:
+			panic(cause)
+		}
+	}()
+	return t.db.Schedule(t)
 }
 
 func (t *turn) release() {
