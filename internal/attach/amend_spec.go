@@ -141,10 +141,12 @@ func (s *specAmendment) amendTimeouts() error {
 			s.proposed.Timeouts[r.State] = "unknown"
 		}
 		isChanged := written != s.proposed.Timeouts[r.State]
-		if written == "" && s.hadDeadline(r.State) { // somebody may have raised or removed it
+		if isChanged || r.Timeout <= limit || !slices.Contains(s.file.Spec.States(), r.State) {
 			continue
 		}
-		if isChanged || r.Timeout <= limit || !slices.Contains(s.file.Spec.States(), r.State) {
+		if written == "" && s.hadDeadline(r.State) { // an earlier watch may have seen rows wait, or somebody has raised the deadline
+			s.note(Declined, "a timeout of %s for %s, which had a deadline. Add it if no row waits there until it is due",
+				spec.FormatDuration(r.Timeout), r.State)
 			continue
 		}
 		if err := s.file.SetTimeout(r.State, r.Timeout, s.comment+": "+r.Description); err != nil {

@@ -73,6 +73,42 @@ func visits(bookedAhead time.Duration) (string, *script) {
 	return database, s.each(1000, 120, 11*time.Second, "visits # status=done updated_at=NOW")
 }
 
+// dueAtOnce returns a script of visits in which none is booked ahead.
+func dueAtOnce(s *script) *script {
+	return &script{text: strings.ReplaceAll(s.text, ago(-10*time.Second), ago(0)), times: s.times}
+}
+
+// renamed returns a database of visits with another name for the due time, and without the visits of tomorrow.
+func renamed(database, column string) string {
+	old, _, _ := strings.Cut(strings.Replace(database, "run_at", column, 1), "+ 900 ")
+	return old
+}
+
+// A test suite books seconds ahead, so no time lies ahead when the watch ends. A time that rows finish before is one of expiry.
+func TestTheWatchShowsADueTimeWhateverItsName(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		ahead, lasted time.Duration
+		want          int
+	}{
+		"waiting":               {10 * time.Second, time.Hour, 0},
+		"stuck after the wait":  {10 * time.Second, 25 * time.Hour, 1},
+		"visits finish earlier": {20 * time.Second, time.Hour, 1},
+		"nothing lay ahead":     {0, time.Hour, 1},
+	} {
+		database, s := visits(0)
+		database = renamed(database, "starts_at")
+		s.text = strings.ReplaceAll(s.text, ago(-10*time.Second), ago(-c.ahead))
+		w, r := s.watch(t, database, time.Minute)
+		visit := new(script).each(1, 1, 0, "+visits # pending NOW NOW "+ago(-24*time.Hour))
+		visit.each(1, 1, time.Second, "visits # status=confirmed")
+		visit.each(2, 1, c.lasted, "+visits # pending NOW NOW NOW")
+		if got := flaggedIn(t, w, r, database, visit); got != c.want {
+			t.Errorf("%s: %d visits are late, want %d:\n%s", name, got, c.want, r.Specs[0].Text)
+		}
+	}
+}
+
 func TestADueTimeExcusesOnlyTheStateThatWaitsForIt(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
@@ -197,8 +233,7 @@ func amendAfter(t *testing.T, first *Result, database string, second *script, ed
 func TestAnAmendmentNamesATimeoutThatAccusesScheduledWork(t *testing.T) {
 	t.Parallel()
 	database, s := visits(0)
-	unscheduled, _, _ := strings.Cut(strings.Replace(database, "run_at", "note_at", 1), "+ 900 ")
-	_, first := s.watch(t, unscheduled, time.Minute)
+	_, first := dueAtOnce(s).watch(t, renamed(database, "note_at"), time.Minute)
 	r, _ := amendAfter(t, first, database, s)
 	draft := r.Specs[0]
 	_, hasDeadline := named(draft.Rules, "leaves-confirmed")
@@ -214,8 +249,7 @@ func TestAnAmendmentAddsNoDeadlineBesideAnEditedTimeout(t *testing.T) {
 	t.Parallel()
 	for _, e := range []edit{{"confirmed: 1m", "confirmed: 30d"}, {"  confirmed: 1m.*\n", ""}} {
 		database, s := visits(0)
-		unscheduled, _, _ := strings.Cut(strings.Replace(database, "run_at", "note_at", 1), "+ 900 ")
-		_, first := s.watch(t, unscheduled, time.Minute)
+		_, first := dueAtOnce(s).watch(t, renamed(database, "note_at"), time.Minute)
 		r, _ := amendAfter(t, first, database, s, e)
 		if _, found := named(r.Specs[0].Rules, "leaves-confirmed"); found {
 			t.Errorf("after %q:\n%s", e, r.Specs[0].Text)
@@ -229,11 +263,13 @@ func TestAnAmendmentAddsNoTimeoutBesideAnEditedDeadline(t *testing.T) {
 	const deadline = `(?m)^  - name: leaves-pending\n(?:    .*\n)+`
 	for _, e := range []edit{{`duration\(\\"1m`, `duration(\"1h`}, {deadline, ""}} {
 		database, s := visits(0)
-		dueAtOnce := &script{text: strings.ReplaceAll(s.text, ago(-10*time.Second), ago(0)), times: s.times}
-		_, first := dueAtOnce.watch(t, database, time.Minute)
-		r, _ := amendAfter(t, first, database, s, e)
+		_, first := dueAtOnce(s).watch(t, database, time.Minute)
+		r, a := amendAfter(t, first, database, s, e)
 		if r.Specs[0].Spec.Timeouts["pending"] > 0 {
 			t.Errorf("after %q:\n%s", e, r.Specs[0].Text)
+		}
+		if !strings.Contains(fmt.Sprint(a.Changes), "timeout of 1m for pending") {
+			t.Errorf("after %q, the timeout is not named: %v", e, a.Changes)
 		}
 	}
 }

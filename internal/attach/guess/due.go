@@ -43,7 +43,8 @@ func (c *clock) dueColumn() (best string) {
 		return ""
 	}
 	most := 0
-	for _, column := range slices.DeleteFunc(columnNames(c.Table, isTime), bookkeepingWords.in) {
+	columns := slices.DeleteFunc(columnNames(c.Table, isTime), bookkeepingWords.in)
+	for _, column := range columns {
 		score := 0
 		if c.isAwaited(column) {
 			score += 3
@@ -59,15 +60,39 @@ func (c *clock) dueColumn() (best string) {
 			best, most = column, score
 		}
 	}
+	if best == "" {
+		return cmp.Or(where(columns, c.wasAwaited)...)
+	}
 	return best
 }
 
 // isAwaited reports whether a time lies ahead in some rows, but in none that has finished, as a time of expiry would.
 func (c *clock) isAwaited(column string) bool {
 	ahead := where(c.seen.versions, func(row schema.Row) bool { return sampledTime(row[column]).Sub(c.now) > leastLimit })
-	hasFinished := func(state string) bool { return c.isFinal(state) && !isCalledOff(state) }
-	return len(ahead) > 0 && !slices.ContainsFunc(c.state.values(ahead), hasFinished)
+	return len(ahead) > 0 && !slices.ContainsFunc(c.state.values(ahead), c.hasFinished)
 }
+
+// wasAwaited reports whether the watch saw rows begin with a time ahead and finish after it, and none finish before it. A test suite
+// schedules its work only seconds ahead, so that no row waits any longer when the watch ends.
+func (c *clock) wasAwaited(column string) bool {
+	scheduled, finished := map[string]bool{}, map[string]bool{}
+	for _, change := range c.seen.changes {
+		key := identity(c.Table, change.After)
+		isAhead := sampledTime(change.After[column]).Sub(change.Time) > sameTick
+		isFinished := c.hasFinished(c.state.of(change.After))
+		switch {
+		case isFinished && isAhead:
+			return false
+		case isFinished && scheduled[key]:
+			finished[key] = true
+		case isAhead && change.Before == nil:
+			scheduled[key] = true
+		}
+	}
+	return len(finished) >= few
+}
+
+func (c *clock) hasFinished(state string) bool { return c.isFinal(state) && !isCalledOff(state) }
 
 // hasStarted reports whether no row was in a state before it was due, and the watch or a name such as running or started_at shows
 // that this is no chance.
@@ -216,8 +241,12 @@ func isRenewedBy(action string, r spec.Rule) bool {
 func (g *Guard) openingTime() string {
 	c := g.clock
 	value := g.timeValue(cmp.Or(g.Since.Column, c.created, c.due))
+	if g.Since.Column != "" {
+		return value
+	}
 	for _, state := range c.states {
-		if stamp := c.stamp[state]; g.Since.Column == "" && stamp != "" && c.mayBeEarly[state] && len(c.next(state)) > 0 {
+		mayWait := c.mayBeEarly[state] && len(c.next(state)) > 0
+		if stamp := c.stamp[state]; stamp != "" && mayWait {
 			isThere := invariant.Among(g.state.expression(after), []string{state}) + " && " + g.markOf(stamp).test(after, true)
 			value = fmt.Sprintf("%s ? %s : (%s)", isThere, field(after, stamp), value)
 		}

@@ -89,7 +89,7 @@ Django's content types has their ids, so attach again for a database with other 
 A state gets a time limit once 30 waits in it have ended, unless many rows rest there. The
 limit is twice the longest usual wait, and at least a minute. An old row may show only how long
 several states took together. If a column says when work is due, the limit counts from then,
-unless the watch shows that rows wait for that time only in other states.
+unless the state is named like running, or rows wait for that time only in other states.
 
 The sample has up to 2,000 rows with all their children; half are those with the highest keys.
 A child table of over 64 MB needs an index on its key, or the sample leaves it out. The watch
