@@ -73,9 +73,9 @@ func visits(bookedAhead time.Duration) (string, *script) {
 	return database, s.each(1000, 120, 11*time.Second, "visits # status=done updated_at=NOW")
 }
 
-// dueAtOnce returns a script of visits in which none is booked ahead.
-func dueAtOnce(s *script) *script {
-	return &script{text: strings.ReplaceAll(s.text, ago(-10*time.Second), ago(0)), times: s.times}
+// dueIn returns a script of visits that are booked for another time.
+func dueIn(ahead time.Duration, s *script) *script {
+	return &script{text: strings.ReplaceAll(s.text, " "+ago(-10*time.Second), " "+ago(-ahead)), times: s.times}
 }
 
 // renamed returns a database of visits with another name for the due time, and without the visits of tomorrow.
@@ -84,21 +84,32 @@ func renamed(database, column string) string {
 	return old
 }
 
-// A test suite books seconds ahead, so no time lies ahead when the watch ends. A time that rows finish before is one of expiry.
+// A test suite books seconds ahead, so no time lies ahead when the watch ends. A time that most rows finish before, or that is named so,
+// is one of expiry. The summary names it, since rows may wait for it all the same.
 func TestTheWatchShowsADueTimeWhateverItsName(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
+		column        string
 		ahead, lasted time.Duration
-		want          int
+		early, want   int
+		isNamed       bool
 	}{
-		"waiting":               {10 * time.Second, time.Hour, 0},
-		"stuck after the wait":  {10 * time.Second, 25 * time.Hour, 1},
-		"visits finish earlier": {20 * time.Second, time.Hour, 1},
-		"nothing lay ahead":     {0, time.Hour, 1},
+		"waiting":               {"starts_at", 10 * time.Second, time.Hour, 0, 0, false},
+		"stuck after the wait":  {"starts_at", 10 * time.Second, 25 * time.Hour, 0, 1, false},
+		"some finish earlier":   {"starts_at", 10 * time.Second, time.Hour, 12, 0, false},
+		"many finish earlier":   {"starts_at", 10 * time.Second, time.Hour, 40, 1, true},
+		"visits finish earlier": {"starts_at", 20 * time.Second, time.Hour, 0, 1, true},
+		"barely ahead":          {"starts_at", time.Second, time.Hour, 0, 1, true},
+		"nothing lay ahead":     {"starts_at", 0, time.Hour, 0, 1, false},
+		"a short lease":         {"expires_at", 10 * time.Second, time.Hour, 0, 1, true},
+		"a long lease":          {"expires_at", time.Hour, time.Hour, 0, 1, false},
 	} {
 		database, s := visits(0)
-		database = renamed(database, "starts_at")
-		s.text = strings.ReplaceAll(s.text, ago(-10*time.Second), ago(-c.ahead))
+		database, s = renamed(database, c.column), dueIn(c.ahead, s)
+		s.each(2000, c.early, 12*time.Second, "+visits # pending NOW NOW "+ago(-30*time.Second))
+		for i, state := range []string{"confirmed", "open", "done"} {
+			s.each(2000, c.early, time.Duration(13+i)*time.Second, "visits # status="+state+" updated_at=NOW")
+		}
 		w, r := s.watch(t, database, time.Minute)
 		visit := new(script).each(1, 1, 0, "+visits # pending NOW NOW "+ago(-24*time.Hour))
 		visit.each(1, 1, time.Second, "visits # status=confirmed")
@@ -106,6 +117,20 @@ func TestTheWatchShowsADueTimeWhateverItsName(t *testing.T) {
 		if got := flaggedIn(t, w, r, database, visit); got != c.want {
 			t.Errorf("%s: %d visits are late, want %d:\n%s", name, got, c.want, r.Specs[0].Text)
 		}
+		if got := r.Specs[0].Guard.OtherDueTimes; slices.Contains(got, c.column) != c.isNamed {
+			t.Errorf("%s: rows may also wait for %v", name, got)
+		}
+	}
+}
+
+func TestTheDueTimeOfAKeptDeadlineCountsAsRead(t *testing.T) {
+	t.Parallel()
+	database, s := visits(0)
+	database = renamed(database, "starts_at")
+	_, first := s.watch(t, database, time.Minute)
+	r, _ := amendAfter(t, first, database, dueIn(0, s))
+	if !slices.ContainsFunc(r.Specs[0].Spec.Rules, guess.IsRenewed) || strings.Contains(gapsOf(r), "starts_at") {
+		t.Errorf("%s\n%s", gapsOf(r), r.Specs[0].Text)
 	}
 }
 
@@ -233,7 +258,7 @@ func amendAfter(t *testing.T, first *Result, database string, second *script, ed
 func TestAnAmendmentNamesATimeoutThatAccusesScheduledWork(t *testing.T) {
 	t.Parallel()
 	database, s := visits(0)
-	_, first := dueAtOnce(s).watch(t, renamed(database, "note_at"), time.Minute)
+	_, first := dueIn(0, s).watch(t, renamed(database, "note_at"), time.Minute)
 	r, _ := amendAfter(t, first, database, s)
 	draft := r.Specs[0]
 	_, hasDeadline := named(draft.Rules, "leaves-confirmed")
@@ -249,7 +274,7 @@ func TestAnAmendmentAddsNoDeadlineBesideAnEditedTimeout(t *testing.T) {
 	t.Parallel()
 	for _, e := range []edit{{"confirmed: 1m", "confirmed: 30d"}, {"  confirmed: 1m.*\n", ""}} {
 		database, s := visits(0)
-		_, first := dueAtOnce(s).watch(t, renamed(database, "note_at"), time.Minute)
+		_, first := dueIn(0, s).watch(t, renamed(database, "note_at"), time.Minute)
 		r, _ := amendAfter(t, first, database, s, e)
 		if _, found := named(r.Specs[0].Rules, "leaves-confirmed"); found {
 			t.Errorf("after %q:\n%s", e, r.Specs[0].Text)
@@ -263,7 +288,7 @@ func TestAnAmendmentAddsNoTimeoutBesideAnEditedDeadline(t *testing.T) {
 	const deadline = `(?m)^  - name: leaves-pending\n(?:    .*\n)+`
 	for _, e := range []edit{{`duration\(\\"1m`, `duration(\"1h`}, {deadline, ""}} {
 		database, s := visits(0)
-		_, first := dueAtOnce(s).watch(t, database, time.Minute)
+		_, first := dueIn(0, s).watch(t, database, time.Minute)
 		r, a := amendAfter(t, first, database, s, e)
 		if r.Specs[0].Spec.Timeouts["pending"] > 0 {
 			t.Errorf("after %q:\n%s", e, r.Specs[0].Text)

@@ -294,6 +294,9 @@ func TestAttachWithoutRules(t *testing.T) {
 		<-j.done
 	}
 	expectParts(t, j.output(), "No rule was proposed", "so each change will be a deviation")
+	j = d.shell("spex attach jobs --out out --amend --for 1ms")
+	<-j.done
+	expectParts(t, j.output(), "so only the earlier transitions are allowed")
 	<-d.shell("spex spec apply out/specs/*.yaml").done
 	ingest := d.shell("spex ingest out/mapping.yaml")
 	d.await("the existing rows", func() bool { return strings.Contains(ingest.output(), "following changes") })

@@ -31,6 +31,8 @@ var (
 	// dueWords name the column before whose time a row is not to be worked on.
 	dueWords = vocabularyOf(`scheduled schedule run due next available execute perform process deliver send visible after before
 		eta planned wake fire retry earliest`)
+	// expiryWords name the time by which something is to be over.
+	expiryWords = vocabularyOf("expire expiry expiration lease valid until timeout deadline ttl")
 	// startedWords name the time at which a worker has taken a row.
 	startedWords = vocabularyOf("started start begun running processing locked claimed picked attempted")
 	// runningWords name, each by itself, a state in which a worker has the row.
@@ -43,8 +45,7 @@ func (c *clock) dueColumn() (best string) {
 		return ""
 	}
 	most := 0
-	columns := slices.DeleteFunc(columnNames(c.Table, isTime), bookkeepingWords.in)
-	for _, column := range columns {
+	for _, column := range c.ownTimes() {
 		score := 0
 		if c.isAwaited(column) {
 			score += 3
@@ -61,7 +62,7 @@ func (c *clock) dueColumn() (best string) {
 		}
 	}
 	if best == "" {
-		return cmp.Or(where(columns, c.wasAwaited)...)
+		return cmp.Or(where(c.ownTimes(), c.wasAwaited)...)
 	}
 	return best
 }
@@ -72,24 +73,42 @@ func (c *clock) isAwaited(column string) bool {
 	return len(ahead) > 0 && !slices.ContainsFunc(c.state.values(ahead), c.hasFinished)
 }
 
-// wasAwaited reports whether the watch saw rows begin with a time ahead and finish after it, and none finish before it. A test suite
-// schedules its work only seconds ahead, so that no row waits any longer when the watch ends.
+// wasAwaited reports whether the watch saw rows begin with a time ahead and finish after it, and few finish before it. A test suite
+// schedules its work only seconds ahead, so that no row waits any longer when the watch ends. Work that outlasts a short lease looks
+// the same, so the column must not be named like one.
 func (c *clock) wasAwaited(column string) bool {
-	scheduled, finished := map[string]bool{}, map[string]bool{}
+	scheduled, awaited, early := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, change := range c.seen.changes {
 		key := identity(c.Table, change.After)
 		isAhead := sampledTime(change.After[column]).Sub(change.Time) > sameTick
 		isFinished := c.hasFinished(c.state.of(change.After))
 		switch {
 		case isFinished && isAhead:
-			return false
+			early[key] = true
 		case isFinished && scheduled[key]:
-			finished[key] = true
+			awaited[key] = true
 		case isAhead && change.Before == nil:
 			scheduled[key] = true
 		}
 	}
-	return len(finished) >= few
+	return !expiryWords.in(column) && len(awaited) >= few*max(1, len(early))
+}
+
+// otherDueTimes returns the columns, apart from the due time, whose time came for some rows between their start and the end of the
+// watch. Rows may wait for such a time too, although no limit counts from it.
+func (c *clock) otherDueTimes() []string {
+	return where(without(c.ownTimes(), []string{c.due}), func(column string) bool {
+		wasAhead := func(change schema.Change) bool {
+			at := sampledTime(change.After[column])
+			return change.Before == nil && at.After(change.Time) && at.Before(c.now)
+		}
+		return len(where(c.seen.changes, wasAhead)) >= few
+	})
+}
+
+// ownTimes returns the time columns that are not only kept for the record, as created_at is.
+func (c *clock) ownTimes() []string {
+	return slices.DeleteFunc(columnNames(c.Table, isTime), bookkeepingWords.in)
 }
 
 func (c *clock) hasFinished(state string) bool { return c.isFinal(state) && !isCalledOff(state) }

@@ -145,6 +145,9 @@ func (c coverage) addRule(g *Guard, r spec.Rule) {
 			c.add(d.of, valueRead, d.columns...)
 		}
 	}
+	// An amendment keeps a deadline even if its own watch has found no due time.
+	isDueTime := func(column schema.Column) bool { return IsRenewed(r) && mentions(r.Within, field("data", column.Name)) }
+	c.add(g.Node, valueRead, columnNames(g.Table, isDueTime)...)
 	for _, d := range g.dataIn(r, r.When+" "+r.Require+" "+r.Within) {
 		switch {
 		case d.kind == typesv1.DataType_DATA_TYPE_BOOL:

@@ -42,6 +42,8 @@ type Guard struct {
 	Untimed []Untimed
 	// BrieflyTimed has the states whose time limits were learned from a few hours or less.
 	BrieflyTimed []string
+	// OtherDueTimes has the columns for whose time rows may wait, and from which no proposed limit counts.
+	OtherDueTimes []string
 	// Lingering has an entry for each state for which a time limit was proposed.
 	Lingering []Lingering
 	// EarlyTimeouts has the states in which a timeout of earlier files accuses rows that are not due yet.

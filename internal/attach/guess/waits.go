@@ -419,6 +419,9 @@ func (gs *Guards) addWaits(g *Guard, u usage, heldOut func(id string) bool) {
 			gs.add(g, limit, question)
 		}
 	}
+	if len(g.Untimed) < len(states) {
+		g.OtherDueTimes = c.otherDueTimes()
+	}
 	if a := gs.answerTo(question); a != nil && len(g.Untimed) > 0 {
 		a.Why = g.Untimed[0].Why
 	}

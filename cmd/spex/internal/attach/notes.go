@@ -33,6 +33,8 @@ func (r *result) warnings() (notes sentences) {
 	}
 	if root := r.Nodes[0]; len(root.StateColumns()) == 0 {
 		notes.add("No column of %s changed as a state does: watch for longer, or name one with --status.", root.Table.Name)
+	} else if len(idle) > 0 && r.amendment != nil {
+		notes.add("No row of %s came or changed its state, so only the earlier transitions are allowed.", strings.Join(idle, ", "))
 	} else if len(idle) > 0 {
 		notes.add("No row of %s came or changed its state, so each change will be a deviation.", strings.Join(idle, ", "))
 	}
@@ -57,6 +59,11 @@ func (r *result) warnings() (notes sentences) {
 		if s.Guard.UpdatesRenew && slices.ContainsFunc(s.Spec.Rules, guess.IsRenewed) {
 			notes.add("Warning: an update of a row of %s can restart its deadline, so a stuck row that is still updated is not found. "+
 				"To find it, attach without --amend, while the table has REPLICA IDENTITY FULL.", s.Guard.Table.Name)
+		}
+		if columns := s.Guard.OtherDueTimes; len(columns) > 0 {
+			notes.add("Warning: rows of %s began with %s ahead, and no new limit counts from then. "+
+				"If rows wait for such a time, remove or raise the limit of that state, or it accuses them.",
+				s.Guard.Table.Name, shortList(columns))
 		}
 		if states := s.Guard.EarlyTimeouts; len(states) > 0 {
 			notes.add("Warning: rows of %s wait in %s until they are due, so a timeout there can accuse correct rows. "+

@@ -30,7 +30,7 @@ func TestALimitThatIsLeftOutIsNamedAndNotCalledHeld(t *testing.T) {
 	} {
 		g := &guess.Guard{Node: &guess.Node{Name: "job", Table: &schema.Table{Name: "jobs"}}}
 		guards := &guess.Guards{Plan: &guess.Plan{Nodes: []*guess.Node{g.Node}}}
-		r := &result{Result: &attach.Result{Guards: guards, Specs: []*attach.Spec{{Draft: draft, Guard: g}}}}
+		r := &result{Result: &attach.Result{Guards: guards, Specs: []*attach.Spec{{Draft: draft, Guard: g}}}, output: &output{}}
 		r.watch.Recording = &attach.Recording{}
 		answer := guess.Answer{Question: "Done?", Of: g, Hints: []string{"timeout-new", "timeout-busy"}}
 		if got := r.questionToJSON(answer).String(); got != "Done? "+want {
@@ -63,11 +63,18 @@ func TestATimeoutThatAccusesScheduledWorkIsNamed(t *testing.T) {
 	}
 }
 
+func TestATimeForWhichRowsMayWaitIsNamed(t *testing.T) {
+	g := &guess.Guard{Node: &guess.Node{Name: "job", Table: &schema.Table{Name: "jobs"}}, OtherDueTimes: []string{"ends_at"}}
+	if got := warningsOf(g, nil); !strings.Contains(got, "rows of jobs began with ends_at ahead") {
+		t.Error(got)
+	}
+}
+
 // warningsOf returns the warnings about a guard whose draft has some rules.
 func warningsOf(g *guess.Guard, rules []spec.Rule) string {
 	guards := &guess.Guards{Plan: &guess.Plan{Nodes: []*guess.Node{g.Node}}}
 	draft := &mine.Draft{Spec: &spec.Specification{Rules: rules}}
-	r := &result{Result: &attach.Result{Guards: guards, Specs: []*attach.Spec{{Draft: draft, Guard: g}}}}
+	r := &result{Result: &attach.Result{Guards: guards, Specs: []*attach.Spec{{Draft: draft, Guard: g}}}, output: &output{}}
 	r.watch.Recording = &attach.Recording{}
 	return strings.Join(r.warnings(), "\n")
 }
