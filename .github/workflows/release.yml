@@ -38,7 +38,7 @@ jobs:
       # Nothing that is published comes from a cache.
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
           cache: false
       - uses: mamba-org/setup-micromamba@v2
@@ -117,7 +117,7 @@ jobs:
           name: release
       - uses: actions/setup-node@v5
         with:
-          node-version: 24 # trusted publishing needs npm 11.5.1
+          node-version: 26
           registry-url: https://registry.npmjs.org
       - run: npm publish ./dist/spexio-client-*.tgz --access public --tag "$CHANNEL"
         env:

@@ -4,7 +4,7 @@
 #
 # In a clone, this command compiles the program. In an unpacked archive for Linux, it copies the archive's program.
 # The user of the image may write to /tmp and /data. The default command runs one node with its data in /data: mount a volume there.
-FROM docker.io/library/golang:1.26 AS build
+FROM docker.io/library/golang:1.27 AS build
 WORKDIR /src
 # An archive has no go.mod, and COPY needs one file that exists.
 COPY LICENSE go.* ./

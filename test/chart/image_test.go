@@ -48,7 +48,7 @@ golang=$(buildah from scratch)
 buildah copy -q "$golang" "$base" /
 for v in GOPROXY GOSUMDB GOFLAGS GOMODCACHE GOCACHE; do buildah config --env "$v=$(go env $v)" "$golang"; done
 buildah config --env "PATH=$(go env GOROOT)/bin:/usr/bin:/bin" "$golang"
-buildah commit -q "$golang" docker.io/library/golang:1.26
+buildah commit -q "$golang" docker.io/library/golang:1.27
 `
 
 // build runs the commands that build and push an image, and starts a command of the image as its user.

@@ -10,7 +10,7 @@ runs:
     - uses: actions/setup-go@v6
       id: go
       with:
-        go-version: 1.26.x
+        go-version: 1.27.x
         cache: false
     - uses: mamba-org/setup-micromamba@v2
       with:
