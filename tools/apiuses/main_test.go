@@ -13,6 +13,7 @@ import (
 var changes = []struct{ before, after, broken string }{
 	{"const Value = 1 << 63", "const Value = 2", ""},
 	{"type Moved struct{ A int }", "type Moved = moved; type moved struct{ A, B int }", ""},
+	{"type Promoted struct{ A int }", "type Promoted struct{ moved }", ""},
 	{"func Wider[T ~int](T) {}", "func Wider[T any](T) {}", ""},
 	{"type Sealed interface{ a() }", "type Sealed interface{ a(); B() }", ""},
 	{"type secret int; func Secret(secret) {}", "type other int; func Secret(other) {}", ""},
@@ -26,7 +27,7 @@ var changes = []struct{ before, after, broken string }{
 	{"type Kind int32", "type Kind int64", "Kind"},
 	{"type Alias = int", "type Alias int", "Alias"},
 	{"type Field struct{ A any }", "type Field struct{ A int }", "Field.A"},
-	{"type Literal struct{ A int }", "type Literal struct{ moved }", "Literal.A"},
+	{"type Literal struct{ A int }", "type Literal struct{ *moved }", "Literal.A"},
 	{"type inner struct{ A int }; type Outer struct{ *inner }", "type Outer struct{}", "Outer.A"},
 	{"type Key struct{}", "type Key struct{ a []int }", "Key (compared)"},
 	{"type Receiver int; func (Receiver) M() {}", "type Receiver int; func (*Receiver) M() {}", "Receiver.M"},
@@ -52,7 +53,7 @@ func write(t *testing.T, dir, name, text string) string {
 func module(t *testing.T, declarations ...string) string {
 	t.Helper()
 	dir := t.TempDir()
-	write(t, dir, "go.mod", "module example.com/m\n\ngo 1.26\n")
+	write(t, dir, "go.mod", "module example.com/m\n\ngo 1.27\n")
 	write(t, dir, "p/p.go", "package p\n"+strings.Join(declarations, "\n"))
 	return dir
 }
