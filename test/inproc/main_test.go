@@ -12,7 +12,6 @@ import (
 func TestMain(m *testing.M) {
 	long.AtOnce(5)
 	long.DiskInMemory()
-	long.OneThreadUnderRace()
 	debug.SetGCPercent(300) // each collection scans and shrinks the stacks of thousands of goroutines
 	goleak.VerifyTestMain(m,
 		// A library below the stores starts this goroutine in its init, once per process.

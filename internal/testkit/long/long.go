@@ -8,7 +8,6 @@ package long
 import (
 	"flag"
 	"os"
-	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -76,13 +75,4 @@ func Checks(t testing.TB, short int) {
 // mostly wait, which the default of Go ignores.
 func AtOnce(n int) {
 	_ = flag.Set("test.parallel", strconv.Itoa(n)) // never fails for a number; the command line is parsed later
-}
-
-// OneThreadUnderRace lets one goroutine run at a time under the race detector, which still sees accesses that nothing orders. It is for
-// the TestMain of a package with whole clusters in synctest bubbles. In Go 1.26, the timers of a bubble share one context of the
-// detector. So the detector crashes if two threads each run a timer that is already due.
-func OneThreadUnderRace() {
-	if raceDetector {
-		runtime.GOMAXPROCS(1)
-	}
 }
