@@ -41,6 +41,10 @@ jobs:
           go-version: 1.27.x
           check-latest: true
           cache: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
+          package-manager-cache: false
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -1,5 +1,5 @@
 name: Set up
-description: Installs Go and micromamba, and restores the caches of a job.
+description: Installs Go, Node.js and micromamba, and restores the caches of a job.
 inputs:
   cache:
     description: Name of the cache. Jobs that build different variants need different names.
@@ -12,6 +12,9 @@ runs:
       with:
         go-version: 1.27.x
         cache: false
+    - uses: actions/setup-node@v5
+      with:
+        node-version: 26
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
