@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/internal/testkit/allocated"
@@ -28,7 +29,7 @@ func (a methodAuth) Identify(ctx context.Context, method string) (*guard.Caller,
 
 func startGuarded(t *testing.T) (*harness, *fake) {
 	f := newFake()
-	h := start(t, f, transport.APIOptions{Authenticator: methodAuth{fake: f}, InProcess: &direct.Conn{}}, httpapi.Config{})
+	h := startInMemory(t, f, transport.APIOptions{Authenticator: methodAuth{fake: f}, InProcess: &direct.Conn{}}, httpapi.Config{})
 	h.do("POST", "/v1/namespaces/default/specifications", "#") // the first large request reads the description of the API
 	return h, f
 }
@@ -38,6 +39,10 @@ func listOf(element string, n int) string {
 }
 
 func TestLargeBodiesAreNeitherKeptForStrangersNorDecodedBeyondTheLimit(t *testing.T) {
+	synctest.Test(t, testLargeBodiesAreNeitherKeptForStrangersNorDecodedBeyondTheLimit)
+}
+
+func testLargeBodiesAreNeitherKeptForStrangersNorDecodedBeyondTheLimit(t *testing.T) {
 	const ns = "/v1/namespaces/default"
 	h, f := startGuarded(t)
 	many := `{"transitions":` + listOf("{}", 1_500_000) + "}"
@@ -70,6 +75,10 @@ func TestLargeBodiesAreNeitherKeptForStrangersNorDecodedBeyondTheLimit(t *testin
 }
 
 func TestALineWithTooManyElementsIsNotDecoded(t *testing.T) {
+	synctest.Test(t, testALineWithTooManyElementsIsNotDecoded)
+}
+
+func testALineWithTooManyElementsIsNotDecoded(t *testing.T) {
 	h, _ := startGuarded(t)
 	line := `{"past":{"steps":` + listOf("{}", 120_000) + "}}\n"
 	a := h.do("POST", "/v1/transitions:stream", line, "Authorization", "Bearer ann")
@@ -83,6 +92,10 @@ func TestALineWithTooManyElementsIsNotDecoded(t *testing.T) {
 }
 
 func TestOnlyTheStepsOfABatchCountAsSteps(t *testing.T) {
+	synctest.Test(t, testOnlyTheStepsOfABatchCountAsSteps)
+}
+
+func testOnlyTheStepsOfABatchCountAsSteps(t *testing.T) {
 	h, _ := startGuarded(t)
 	step := `{"id":"a,\"],[{","action":"go","after":["a","b"],"data":{"a":"\\","b":","}}`
 	for steps, want := range map[int]int{spec.MaxBatch: http.StatusOK, spec.MaxBatch + 1: http.StatusBadRequest} {
@@ -94,6 +107,10 @@ func TestOnlyTheStepsOfABatchCountAsSteps(t *testing.T) {
 
 // JSON may be larger than a request of gRPC. No retry would make such a request smaller.
 func TestARequestThatIsTooLargeForGRPCAsksForNoRetry(t *testing.T) {
+	synctest.Test(t, testARequestThatIsTooLargeForGRPCAsksForNoRetry)
+}
+
+func testARequestThatIsTooLargeForGRPCAsksForNoRetry(t *testing.T) {
 	h, _ := startGuarded(t)
 	body := `{"action":"` + strings.Repeat("x", transport.MaxRequestBytes) + `"}`
 	a := h.do("POST", "/v1/namespaces/default/instances/x/transitions", body, "Authorization", "Bearer ann")

@@ -180,6 +180,8 @@ type harness struct {
 	stop      func()
 }
 
+// start serves on loopback, where each request has a time limit on the real clock. A test whose requests compute much needs
+// startInMemory: on a busy machine, half a second of work can exceed that limit.
 func start(t *testing.T, backend transport.Backend, opts transport.APIOptions, cfg httpapi.Config) *harness {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/spexio/spex/fsm"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -12,8 +13,10 @@ import (
 )
 
 // TestAcceptChoosesTheForm: the form with the highest weight wins, and JSON wins a tie.
-func TestAcceptChoosesTheForm(t *testing.T) {
-	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
+func TestAcceptChoosesTheForm(t *testing.T) { synctest.Test(t, testAcceptChoosesTheForm) }
+
+func testAcceptChoosesTheForm(t *testing.T) {
+	h := startInMemory(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	if a := h.do("POST", "/v1/namespaces/default/specifications", orderYAML); a.status != http.StatusOK {
 		t.Fatalf("%d %s", a.status, a.body)
 	}

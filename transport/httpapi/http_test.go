@@ -237,8 +237,10 @@ func testSpecificationsGoBothWays(t *testing.T) {
 	}
 }
 
-func TestModelsComeInOnePiece(t *testing.T) {
-	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
+func TestModelsComeInOnePiece(t *testing.T) { synctest.Test(t, testModelsComeInOnePiece) }
+
+func testModelsComeInOnePiece(t *testing.T) {
+	h := startInMemory(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	a := h.do("GET", "/v1/namespaces/default/models/order?spec_version=2", "")
 	var m struct {
 		Info        struct{ Spec, Mode string }

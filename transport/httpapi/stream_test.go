@@ -44,8 +44,10 @@ func step(n int) string {
 	return fmt.Sprintf(`{"id": "i%d", "action": "go", "to_state": "s%d", "request_id": "r%d", "expected_seq": "2"}`, n, n, n)
 }
 
-func TestStreamAnswersEveryLine(t *testing.T) {
-	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
+func TestStreamAnswersEveryLine(t *testing.T) { synctest.Test(t, testStreamAnswersEveryLine) }
+
+func testStreamAnswersEveryLine(t *testing.T) {
+	h := startInMemory(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	var body strings.Builder
 	const n = 1500
 	for i := range n {
