@@ -123,6 +123,52 @@ func TestTheWatchShowsADueTimeWhateverItsName(t *testing.T) {
 	}
 }
 
+// watchWithSkew watches a script of an application whose clock is ahead of the database's, or behind if the skew is negative.
+func watchWithSkew(t *testing.T, database string, s *script, skew time.Duration) (Watch, *Result) {
+	t.Helper()
+	skewed := &script{text: s.text}
+	for _, at := range s.times {
+		skewed.times = append(skewed.times, at.Add(-skew))
+	}
+	return skewed.watch(t, database, time.Minute-skew)
+}
+
+func TestAClockThatIsAheadHidesNoDueTime(t *testing.T) {
+	t.Parallel()
+	database, booked := visits(0)
+	for name, c := range map[string]struct {
+		database string
+		script   *script
+	}{
+		"only the watch shows the due time": {renamed(database, "starts_at"), booked},
+		"all are due at once":               {renamed(database, "run_at"), dueIn(0, booked)},
+		"no time of creation":               {strings.Replace(renamed(database, "starts_at"), "created_at", "booked_at", 1), booked},
+	} {
+		for _, skew := range []time.Duration{3 * time.Second, 30 * time.Second} {
+			w, r := watchWithSkew(t, c.database, c.script, skew)
+			for lasted, want := range map[time.Duration]int{time.Hour: 0, 25 * time.Hour: 1} {
+				visit := new(script).each(1, 1, 0, "+visits # pending NOW NOW "+ago(-24*time.Hour))
+				visit.each(1, 1, time.Second, "visits # status=confirmed")
+				visit.each(2, 1, lasted, "+visits # pending NOW NOW NOW")
+				if got := flaggedIn(t, w, r, c.database, visit); got != want {
+					t.Errorf("%s, %v ahead: after %v, %d visits are late, want %d:\n%s", name, skew, lasted, got, want, r.Specs[0].Text)
+				}
+			}
+		}
+	}
+}
+
+func TestADueTimeIsNamedIfAClockThatIsBehindHidesIt(t *testing.T) {
+	t.Parallel()
+	for ahead, want := range map[time.Duration][]string{10 * time.Second: {"starts_at"}, 0: nil} {
+		database, s := visits(0)
+		_, r := watchWithSkew(t, renamed(database, "starts_at"), dueIn(ahead, s), -30*time.Second)
+		if got := r.Specs[0].Guard.OtherDueTimes; !slices.Equal(got, want) {
+			t.Errorf("booked %v ahead: rows may also wait for %v, want %v", ahead, got, want)
+		}
+	}
+}
+
 func TestTheDueTimeOfAKeptDeadlineCountsAsRead(t *testing.T) {
 	t.Parallel()
 	database, s := visits(0)

@@ -78,7 +78,7 @@ func (c *clock) isAwaited(column string) bool {
 // the same, so the column must not be named like one.
 func (c *clock) wasAwaited(column string) bool {
 	scheduled, awaited, early := map[string]bool{}, map[string]bool{}, map[string]bool{}
-	for _, change := range c.seen.changes {
+	for _, change := range c.changes {
 		key := identity(c.Table, change.After)
 		isAhead := sampledTime(change.After[column]).Sub(change.Time) > sameTick
 		isFinished := c.hasFinished(c.state.of(change.After))
@@ -100,10 +100,17 @@ func (c *clock) otherDueTimes() []string {
 	return where(without(c.ownTimes(), []string{c.due}), func(column string) bool {
 		wasAhead := func(change schema.Change) bool {
 			at := sampledTime(change.After[column])
-			return change.Before == nil && at.After(change.Time) && at.Before(c.now)
+			isAhead := at.After(change.Time) || c.isAfterCreation(at, change)
+			return change.Before == nil && isAhead && at.Before(c.now)
 		}
-		return len(where(c.seen.changes, wasAhead)) >= few
+		return len(where(c.changes, wasAhead)) >= few
 	})
+}
+
+// isAfterCreation reports whether a time lies ahead by the clock that has just dated a new row. That clock may be behind the database's.
+func (c *clock) isAfterCreation(at time.Time, insert schema.Change) bool {
+	created := sampledTime(insert.After[c.created])
+	return isTimeOfCommit(created, insert) && at.Sub(created) > sameTick
 }
 
 // ownTimes returns the time columns that are not only kept for the record, as created_at is.
@@ -141,7 +148,7 @@ func (c *clock) dueUseOf(state string) (use dueUse) {
 	entered, wasEarly := map[string]time.Time{}, map[string]bool{}
 	var untilDue []time.Duration
 	var longestWork, longestEarly time.Duration
-	for _, change := range c.seen.changes {
+	for _, change := range c.changes {
 		key := identity(c.Table, change.After)
 		was := change.Before != nil && c.state.of(change.Before) == state
 		is := c.state.of(change.After) == state

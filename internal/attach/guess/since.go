@@ -68,7 +68,7 @@ func (n *Node) followsState(c schema.Column) bool {
 	}
 	overwrites, states := false, map[string]bool{}
 	for _, u := range n.seen.changesOf(c.Name) {
-		if m := n.moveOf(u); m.from != m.to && u.Time.Sub(sampledTime(u.After[c.Name])).Abs() < leastLimit {
+		if m := n.moveOf(u); m.from != m.to && isTimeOfCommit(sampledTime(u.After[c.Name]), u) {
 			states[m.to] = true
 			overwrites = overwrites || !sampledTime(u.Before[c.Name]).IsZero()
 		}

@@ -30,8 +30,9 @@ const rarely = 200
 type clock struct {
 	*Node
 	usage
-	// now is when the watch has ended.
-	now time.Time
+	// now is when the watch has ended, and changes are its inserts and updates. Both are timed by the clock that writes the rows.
+	now     time.Time
+	changes []schema.Change
 	// created and due are columns, and may be empty.
 	created, due string
 	// sets has the columns that each change into a state sets. stamp has the one of them that no other change sets, and that therefore
@@ -47,6 +48,7 @@ type clock struct {
 func (n *Node) clockOf(u usage, now time.Time) *clock {
 	c := &clock{Node: n, usage: u, now: now, sets: map[string][]string{}, stamp: map[string]string{}, mayBeEarly: map[string]bool{}}
 	c.created = cmp.Or(timesNamed(n.Table, creationWords, "")...)
+	c.advance(c.lead())
 	c.due = c.dueColumn()
 	times := columnNames(n.Table, func(column schema.Column) bool { return isMilestone(column) && isTime(column) && column.Name != c.due })
 	for _, state := range u.states {
@@ -214,7 +216,7 @@ func (c *clock) ofWatch(state string, heldOut func(id string) bool) (w waits, ca
 		return w, came
 	}
 	entered := map[string]time.Time{}
-	for _, change := range c.seen.changes {
+	for _, change := range c.changes {
 		if change.Before != nil && c.state.of(change.Before) == c.state.of(change.After) {
 			continue
 		}
@@ -237,7 +239,7 @@ func (c *clock) ofWatch(state string, heldOut func(id string) bool) (w waits, ca
 // the row's times anew, but only a new due time ends its wait.
 func (c *clock) ofTouched(state string) map[string]time.Time {
 	entered, open := map[string]time.Time{}, map[string]time.Time{}
-	for _, change := range c.seen.changes {
+	for _, change := range c.changes {
 		key := identity(c.Table, change.After)
 		stays := change.Before != nil && c.state.of(change.Before) == state && c.state.of(change.After) == state
 		switch {
