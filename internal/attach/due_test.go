@@ -169,6 +169,33 @@ func TestADueTimeIsNamedIfAClockThatIsBehindHidesIt(t *testing.T) {
 	}
 }
 
+// The application dates its rows, and is 3 s ahead. The database's clock gives the due times.
+func TestADueTimeIsNamedIfItIsAheadOnlyByTheDatabase(t *testing.T) {
+	t.Parallel()
+	database, s := visits(0)
+	_, r := watchWithSkew(t, renamed(database, "starts_at"), dueIn(-time.Second, s), 3*time.Second)
+	if got := r.Specs[0].Guard.OtherDueTimes; !slices.Contains(got, "starts_at") {
+		t.Errorf("rows may also wait for %v", got)
+	}
+}
+
+// These jobs are due at once, by a clock that is 4 s ahead and writes no other column. They finish shortly before that time.
+func TestWorkThatEndsJustBeforeItIsDueHasNotWaited(t *testing.T) {
+	t.Parallel()
+	database := "jobs: *id status:text created_at:time updated_at:time run_at:time\n" + oldRows(200, "done @ @ @", 0, time.Second, 0)
+	s := new(script).each(1000, 120, 0, "+jobs # queued NOW NOW "+ago(-4*time.Second))
+	s.each(1000, 120, time.Second, "jobs # status=running updated_at=NOW")
+	s.each(1000, 120, 3*time.Second, "jobs # status=done updated_at=NOW")
+	w, r := s.watch(t, database, time.Minute)
+	for lasted, want := range map[time.Duration]int{time.Hour: 0, 25 * time.Hour: 1} {
+		job := new(script).each(1, 1, 0, "+jobs # queued NOW NOW "+ago(-24*time.Hour))
+		job.each(2, 1, lasted, "+jobs # queued NOW NOW NOW")
+		if got := flaggedIn(t, w, r, database, job); got != want {
+			t.Errorf("after %v, %d jobs are late, want %d:\n%s", lasted, got, want, r.Specs[0].Text)
+		}
+	}
+}
+
 func TestTheDueTimeOfAKeptDeadlineCountsAsRead(t *testing.T) {
 	t.Parallel()
 	database, s := visits(0)

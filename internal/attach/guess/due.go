@@ -95,7 +95,7 @@ func (c *clock) wasAwaited(column string) bool {
 }
 
 // otherDueTimes returns the columns, apart from the due time, whose time came for some rows between their start and the end of the
-// watch. Rows may wait for such a time too, although no limit counts from it.
+// watch, by the database's clock or the application's. Rows may wait for such a time too, although no limit counts from it.
 func (c *clock) otherDueTimes() []string {
 	return where(without(c.ownTimes(), []string{c.due}), func(column string) bool {
 		wasAhead := func(change schema.Change) bool {
@@ -103,7 +103,7 @@ func (c *clock) otherDueTimes() []string {
 			isAhead := at.After(change.Time) || c.isAfterCreation(at, change)
 			return change.Before == nil && isAhead && at.Before(c.now)
 		}
-		return len(where(c.changes, wasAhead)) >= few
+		return len(where(c.seen.changes, wasAhead)) >= few
 	})
 }
 
@@ -134,9 +134,14 @@ func (c *clock) hasStarted(state string) bool {
 type dueUse struct {
 	// waited counts the rows that stayed until they were due, or that still wait.
 	waited int
+	// leftJustBefore counts the rows that went on within a tick before they were due. They may have waited by another clock, or not at all.
+	leftJustBefore int
 	// leftEarly counts the rows that went on before they were due, and cameLate those that had waited elsewhere and were due on arrival.
 	leftEarly, cameLate int
 }
+
+// showsWaiting reports whether enough rows have surely waited.
+func (u dueUse) showsWaiting() bool { return u.waited-u.leftJustBefore >= few }
 
 func (c *clock) isEarly(row schema.Row, at time.Time) bool {
 	return sampledTime(row[c.due]).Sub(at) > sameTick
@@ -164,6 +169,7 @@ func (c *clock) dueUseOf(state string) (use dueUse) {
 			longestEarly = max(longestEarly, stay)
 		case c.isEarly(change.Before, since):
 			untilDue = append(untilDue, stay)
+			use.leftJustBefore += oneIf(sampledTime(change.Before[c.due]).After(change.Time))
 		default:
 			use.cameLate += oneIf(wasEarly[key])
 			longestWork = max(longestWork, stay)
@@ -186,7 +192,7 @@ func (c *clock) dueUseOf(state string) (use dueUse) {
 func (c *clock) isOnlyPassed(state string) bool {
 	use := c.dueUse[state]
 	passed := use.leftEarly + use.cameLate
-	waiting := where(c.states, func(other string) bool { return other != state && c.dueUse[other].waited >= few })
+	waiting := where(c.states, func(other string) bool { return other != state && c.dueUse[other].showsWaiting() })
 	mayWaitToo := slices.ContainsFunc(waiting, func(other string) bool { return c.leadToSameWork(state, other) })
 	return passed >= many && use.waited <= passed/100 && len(waiting) > 0 && !mayWaitToo
 }
