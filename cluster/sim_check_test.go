@@ -39,6 +39,8 @@ type checks struct {
 	drops map[string]bool
 	// causes has the request ids that steps have named.
 	causes map[string]bool
+	// refused has, by request id, the index of the first entry that refused a step.
+	refused map[string]uint64
 	// logTime is the time of the newest entry.
 	logTime map[uint32]int64
 	verdict map[string]typesv1.Verdict
@@ -86,7 +88,7 @@ func newChecks(w *world) *checks {
 	return &checks{
 		w: w, shards: map[uint32]*fsm.Shard{}, catalog: fsm.NewCatalog(), steps: map[fsm.StepRef]*checkedStep{}, requests: map[string]*checkedStep{},
 		runs: map[runKey]*checkedRun{}, versions: map[fsm.Key][]checkedVersion{}, logTime: map[uint32]int64{}, holds: map[string]*checkedHold{}, byEvent: map[int64]string{}, verdict: map[string]typesv1.Verdict{},
-		drops: map[string]bool{}, causes: map[string]bool{}, timed: map[fsm.Key]bool{},
+		drops: map[string]bool{}, causes: map[string]bool{}, timed: map[fsm.Key]bool{}, refused: map[string]uint64{},
 	}
 }
 
@@ -155,6 +157,7 @@ func (c *checks) entry(shard uint32, index uint64, e logEntry) {
 	c.logTime[shard] = max(c.logTime[shard], entry.GetTimeUnixNano())
 	for i, cmd := range entry.GetCommands() {
 		if results[i].Err != nil {
+			c.noteRefusal(index, cmd.GetStep())
 			continue
 		}
 		switch v := results[i].Value.(type) {

@@ -82,8 +82,22 @@ func (c *checks) freed(shard uint32, index uint64, refs []fsm.StepRef) {
 	}
 }
 
-// dropped checks a step that arrived too late: a learned model gives it no place. The step must have an event time or be named
-// as a cause, must belong before a step that is stored, and must leave its instance as it was (I1, I2, I3).
+// noteRefusal records that an entry has refused a step, which may be nil. If its answer is lost, the client sends the step again.
+func (c *checks) noteRefusal(index uint64, step *statev1.Step) {
+	if request := step.GetRequestId(); request != "" && c.refused[request] == 0 {
+		c.refused[request] = index
+	}
+}
+
+// mayBeLate reports whether anything shows that a step may belong before the last one of its instance: an event time, a step that
+// names it as its cause, or its refusal before that last step.
+func (c *checks) mayBeLate(request string, cmd *statev1.Step, last *checkedStep) bool {
+	refusal, wasRefused := c.refused[request]
+	return cmd.GetEventTime() != 0 || c.causes[request] || wasRefused && refusal <= last.index
+}
+
+// dropped checks a step that arrived too late: a learned model gives it no place. The step must belong before a step that is
+// stored, and must leave its instance as it was (I1, I2, I3).
 func (c *checks) dropped(request string, cmd *statev1.Step, v *fsm.StepResult) {
 	c.w.counts["dropped"]++
 	run := c.runs[runKey{v.Ref.Key, v.Ref.Incarnation}]
@@ -92,7 +106,7 @@ func (c *checks) dropped(request string, cmd *statev1.Step, v *fsm.StepResult) {
 		c.w.fail("the request %s was applied, and is dropped later (I2)", request)
 	case run == nil || run.ended:
 		c.w.fail("the request %s is dropped, and its instance does not live (I1)", request)
-	case cmd.GetEventTime() == 0 && !c.causes[request], run.last.ref.Seq == 1:
+	case !c.mayBeLate(request, cmd, run.last), run.last.ref.Seq == 1:
 		c.w.fail("the request %s is dropped, and cannot be late (I1)", request)
 	case v.Ref != run.last.ref || v.State != run.last.to:
 		c.w.fail("the dropped request %s leaves %v in %q, which was %v in %q (I3)", request, v.Ref, v.State, run.last.ref, run.last.to)
