@@ -398,6 +398,26 @@ func TestAnUpdateDoesNotHideAStuckJob(t *testing.T) {
 	}
 }
 
+// The table has no due time, so its states get timeouts. Build 900 began before the watch, and is updated until its end.
+func TestAnUpdateDoesNotHideARowThatBreaksATimeout(t *testing.T) {
+	t.Parallel()
+	database := "builds: *id status:text created_at:time updated_at:time\n" + oldRows(200, "done @ @", 0, time.Second) +
+		fmt.Sprintf("+ 900 working %s %[1]s", ago(5*time.Second))
+	for lasted, want := range map[time.Duration]int{40 * time.Second: 0, 100 * time.Second: 1} {
+		for _, lacksOldRows := range []bool{false, true} {
+			s := &script{lacksOldRows: lacksOldRows}
+			s.each(1000, 110, 0, "+builds # working NOW NOW").each(1000, 110, time.Second, "builds # status=done updated_at=NOW")
+			for after := 10 * time.Second; after <= lasted; after += 10 * time.Second {
+				s.each(900, 1, after, "builds # updated_at=NOW")
+			}
+			_, r := s.watch(t, database, lasted)
+			if got, found := named(r.Specs[0].Timeouts, "timeout-working"); !found || got.Broken != want {
+				t.Errorf("after %s, without old rows: %t. Want %d exceptions:\n%s", lasted, lacksOldRows, want, r.Specs[0].Text)
+			}
+		}
+	}
+}
+
 func TestARowThatWasDeletedIsNotStuck(t *testing.T) {
 	t.Parallel()
 	database, s := retriedJobs(true)

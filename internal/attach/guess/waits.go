@@ -261,12 +261,13 @@ func (c *clock) waitsIn(state string) waits {
 		w = c.ofRows(state)
 	}
 	w.open = since
+	touched := c.ofTouched(state)
 	for _, row := range c.seen.latest {
 		key := identity(c.Table, row)
 		switch {
 		case c.journal != nil:
 		case c.state.of(row) == state && !c.seen.deleted[key]:
-			w.open[key] = latest(since[key], c.began(row, state))
+			w.open[key] = latest(since[key], cmp.Or(touched[key], c.began(row, state)))
 		default: // it has left during the watch
 			delete(w.open, key)
 		}
