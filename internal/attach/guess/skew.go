@@ -10,7 +10,7 @@ import (
 // The database's clock times the commits, and the application's clock may write the times in the rows. If that one is ahead, work that
 // is due at once seems to be scheduled, and scheduled work seems to start early.
 
-// isTimeOfCommit reports whether a time is that of a change, as far as two clocks agree.
+// isTimeOfCommit reports whether a time lies within a minute of the commit of a change, so that a clock may have read it for that change.
 func isTimeOfCommit(at time.Time, change schema.Change) bool {
 	return change.Time.Sub(at).Abs() < leastLimit
 }
