@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/attach/guess"
+	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/testkit/tables"
 	"github.com/spexio/spex/spec"
 )
@@ -133,6 +134,54 @@ func TestAFewLateRowsLeaveTheRuleOutAndNameIt(t *testing.T) {
 		want := fmt.Sprint("payment-too-late ", c.existing+c.watched)
 		if leftOut(r) != want || app.flagged(t, r, app.life(t, "book cancel charge_late")) > 0 {
 			t.Errorf("%v: %s", c, r.Specs[0].Text)
+		}
+	}
+}
+
+// Most cancelled rentals were never charged, and count for the rule all the same. More than one in 30 is no rare exception.
+func TestRareOldLateRowsAreNamedAndKeepTheRule(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		cancellation     string
+		late             int
+		allRules, isKept bool
+	}{
+		{"book charge cancel", 1, false, true},
+		{"book charge cancel", 6, false, true},
+		{"book charge cancel", 6, true, true},
+		{"book cancel", 6, false, true},
+		{"book cancel", 6, true, true},
+		{"book cancel", 12, false, false},
+	} {
+		app := rentals("updated_at", "created_at")
+		app.allRules = c.allRules
+		app.lists["healthy"][3] = c.cancellation
+		app.db.Watch(app.repeat(t, 200, "book cancel") + app.repeat(t, 200, "book charge finish"))
+		app.db.Watch(app.repeat(t, c.late, "book cancel charge_late"))
+		r := app.attach(t, app.traffic(t, 140))
+		namesThem := func(rule mine.Rule) bool {
+			return slices.Contains(rule.Actions, "add_payment") && rule.Broken == c.late
+		}
+		isNamed := slices.ContainsFunc(slices.Concat(r.Specs[0].Rules, r.Specs[0].Others), namesThem)
+		isFound := app.flagged(t, r, app.life(t, "book cancel charge_late")) > 0
+		if !isNamed || isFound != c.isKept {
+			t.Errorf("%+v:\n%s", c, r.Specs[0].Text)
+		}
+	}
+}
+
+// Nearly all payments belong to rentals that are done, and no time tells whether they came before. The watch sees rentals end with one.
+func TestAnEndIsOpenOnlyToRowsThatTheWatchCannotExplain(t *testing.T) {
+	t.Parallel()
+	for old, want := range map[string]bool{"book charge finish": true, "book charge finish charge_late": false} {
+		app := rentals("updated_at", "value_date")
+		app.allRules = true
+		app.lists["healthy"] = []string{"book charge finish", "book cancel"}
+		app.db.Watch(app.repeat(t, 200, old))
+		r := app.attach(t, app.traffic(t, 140))
+		limit, _ := named(r.Specs[0].Rules, "payment-added")
+		if isClosed := limit.Require != "" && !strings.Contains(limit.Require, `"done"`); isClosed != want {
+			t.Errorf("after %s:\n%s", old, r.Specs[0].Text)
 		}
 	}
 }

@@ -23,9 +23,11 @@ type arrivals struct {
 	onEntry, afterEntry int
 	// existing counts the instances that were found in the state, and existingWithRows those that had rows.
 	existing, existingWithRows int
+	// watchedRows counts the rows with which the watched instances entered the state, and existingRows those of the existing ones.
+	watchedRows, existingRows int
 	// late has the existing instances with a row that is younger than their state.
 	late []string
-	// undated counts the existing instances with rows whose times cannot show that they are older than the state.
+	// undated counts the other existing instances with rows whose times cannot show that they are older than the state.
 	undated int
 	// isHome is set if most existing instances with rows are in this state, and have rows far more often than the others.
 	isHome bool
@@ -34,20 +36,25 @@ type arrivals struct {
 func (a arrivals) cameInWatch() bool { return a.onEntry+a.afterEntry > 0 }
 
 // cameBefore reports whether the times of the existing rows show more than rare exceptions.
-func (a arrivals) cameBefore() bool { return len(a.late) > max(1, a.existingWithRows/exceptionOneIn) }
+func (a arrivals) cameBefore() bool { return len(a.late) > max(1, a.existing/exceptionOneIn) }
+
+// areBroughtAlong reports whether the watched instances entered the state with at least 3/4 as many rows each as the existing ones have.
+func (a arrivals) areBroughtAlong() bool {
+	return a.watched >= few && 4*a.watchedRows*a.existing >= 3*a.existingRows*a.watched
+}
 
 // seemsLate reports whether existing rows without telling times seem to have followed the state, later than the watch can show.
 func (a arrivals) seemsLate() bool {
 	isUnexplained := a.watched > 0 && a.watchedWithRows == 0 && a.undated >= few
-	return a.undated > 1 && a.isHome || isUnexplained
+	hasGrown := a.undated > 1 && a.isHome && !a.areBroughtAlong()
+	return hasGrown || isUnexplained
 }
 
 // belong reports whether rows plainly belong in the state, so that nobody needs to be told of them.
 func (a arrivals) belong() bool {
 	isHabit := func(late, all int) bool { return late >= few && late*habitOneIn > all }
 	isOften := isHabit(a.afterEntry, a.watched) || isHabit(len(a.late), a.existing)
-	isOnlyWay := a.cameBefore() && 2*len(a.late) > a.existingWithRows
-	return a.onEntry > 0 || isOften || isOnlyWay || a.seemsLate()
+	return a.onEntry > 0 || isOften || a.seemsLate()
 }
 
 func (t *tally) arrivalsIn(state string, heldOut func(id string) bool) (a arrivals) {
@@ -60,7 +67,8 @@ func (t *tally) arrivalsIn(state string, heldOut func(id string) bool) (a arriva
 		}
 		before, isLate := &family{}, false
 		for _, m := range measured.taken[id] {
-			hasRows := slices.ContainsFunc(m.family.below[t.of], t.counts)
+			rows := len(where(m.family.below[t.of], t.counts))
+			hasRows := rows > 0
 			switch {
 			case !m.Watched && m.State != state:
 				others++
@@ -69,14 +77,17 @@ func (t *tally) arrivalsIn(state string, heldOut func(id string) bool) (a arriva
 				isYounger, isDated := t.hasYoungerRow(m.family, since)
 				a.existing++
 				a.existingWithRows += oneIf(hasRows)
-				a.undated += oneIf(hasRows && !(isDated && isExact))
+				a.existingRows += rows
 				if isYounger {
 					a.late = append(a.late, id)
+				} else {
+					a.undated += oneIf(hasRows && !(isDated && isExact))
 				}
 			case m.State != state:
 			case before.head == nil || before.state != state:
 				a.watched++
 				a.watchedWithRows += oneIf(hasRows)
+				a.watchedRows += rows
 				a.onEntry += oneIf(t.hasMore(m.family, before))
 			default:
 				isLate = isLate || t.hasMore(m.family, before)
@@ -123,6 +134,7 @@ func (t *tally) hasYoungerRow(f *family, since string) (isYounger, isDated bool)
 // withLateRows adds to some limits those that forbid new rows of a child after a cancellation. No damage can earn them a place, since
 // damages repeat only what an instance has done, and a cancelled one may never have had such a row.
 func (p *Plan) withLateRows(n *Node, u usage, heldOut func(id string) bool, limits []*limit) []*limit {
+	limits = slices.Clone(limits)
 	for _, base := range p.baseTallies(n) {
 		if base.of.uncounted != "" || aftermathWords.in(base.of.Table.Name) {
 			continue
@@ -132,9 +144,14 @@ func (p *Plan) withLateRows(n *Node, u usage, heldOut func(id string) bool, limi
 				isWider := o.tally == l.tally || o.tally == base && base.states == nil
 				return isWider && o.adds && slices.Equal(without(l.cancellations, o.within), l.cancellations)
 			}
-			if !slices.ContainsFunc(limits, covers) {
+			i := slices.IndexFunc(limits, covers)
+			if i < 0 {
 				limits = append(limits, l)
+				continue
 			}
+			wider := *limits[i]
+			wider.breach.include(l.breach)
+			limits[i] = &wider
 		}
 	}
 	return limits
@@ -152,7 +169,7 @@ func (t *tally) lateLimitsOfChild(u usage, heldOut func(id string) bool) (limits
 	})
 	isAftermath := func(o *tally) bool { return aftermathWords.in(o.kind) }
 	limits = t.lateLimits(u, heldOut)
-	isClosed := len(limits) == 1 && limits[0].breach == nil && !slices.ContainsFunc(kinds, isAftermath)
+	isClosed := len(limits) == 1 && !limits[0].breach.refutes && !slices.ContainsFunc(kinds, isAftermath)
 	if isClosed || len(kinds) == 0 {
 		return limits
 	}
@@ -163,7 +180,7 @@ func (t *tally) lateLimitsOfChild(u usage, heldOut func(id string) bool) (limits
 	return limits
 }
 
-// lateLimits returns one for the cancellations in which no row came, and a broken one for those in which a few did. It returns none
+// lateLimits returns one for the cancellations in which next to no row came, and a broken one for those in which more did. It returns none
 // unless rows came elsewhere. Whatever its name, an end other than the usual one counts as a cancellation, unless rows come after
 // another end.
 func (t *tally) lateLimits(u usage, heldOut func(id string) bool) (limits []*limit) {
@@ -172,7 +189,7 @@ func (t *tally) lateLimits(u usage, heldOut func(id string) bool) (limits []*lim
 		in[state] = t.arrivalsIn(state, heldOut)
 	}
 	ends := where(u.states, u.isFinal)
-	closed, broken := &limit{tally: t, adds: true}, &limit{tally: t, adds: true, breach: &breach{}}
+	closed, broken := &limit{tally: t, adds: true}, &limit{tally: t, adds: true, breach: breach{refutes: true}}
 	for _, state := range u.states {
 		came := where(u.states, func(other string) bool { return other != state && in[other].cameInWatch() })
 		comeLate := len(without(ends, came)) < len(ends)
@@ -186,16 +203,17 @@ func (t *tally) lateLimits(u usage, heldOut func(id string) bool) (limits []*lim
 		switch a := in[state]; {
 		case !isCancellation || len(came) == 0 || a.belong():
 		case a.cameInWatch() || a.cameBefore():
-			broken.cancellations = append(broken.cancellations, state)
-			broken.breach.late = append(broken.breach.late, a.late...)
+			broken.forbid(state, a.late)
 		default:
-			closed.cancellations = append(closed.cancellations, state)
+			closed.forbid(state, a.late)
 		}
 	}
 	for id, life := range t.owner.measured.taken {
-		hasRows := slices.ContainsFunc(life[0].family.below[t.of], t.counts)
-		broken.breach.inTime += oneIf(hasRows && !heldOut(id) && !slices.Contains(broken.breach.late, id))
+		if !heldOut(id) && slices.ContainsFunc(life[0].family.below[t.of], t.counts) {
+			closed.breach.withRows = append(closed.breach.withRows, id)
+		}
 	}
+	broken.breach.withRows = closed.breach.withRows
 	for _, l := range []*limit{closed, broken} {
 		if l.cancellations != nil {
 			l.within = without(u.states, l.cancellations)
@@ -205,20 +223,35 @@ func (t *tally) lateLimits(u usage, heldOut func(id string) bool) (limits []*lim
 	return limits
 }
 
-// A breach marks a limit that some instances break. They may be faults or a rare right way, so the rule is named and left out.
-type breach struct {
-	// late has the existing instances that break it, and inTime counts the others that were found with rows.
-	late   []string
-	inTime int
+// forbid adds a cancellation to a limit, with the existing instances that got rows in it.
+func (l *limit) forbid(state string, late []string) {
+	l.cancellations = append(l.cancellations, state)
+	l.breach.late = append(l.breach.late, late...)
 }
 
-// leaveOut keeps a hint from becoming a rule. The judge finds the watched instances that break it, but cannot date existing rows.
-func (b *breach) leaveOut(h *mine.Hint, child *Node) {
-	h.Needs = math.MaxInt
+// A breach is what speaks against a limit on new rows.
+type breach struct {
+	// withRows has the instances that had rows when they were first seen, and late the existing ones among them that break the limit.
+	withRows, late []string
+	// refutes is set if late rows are no rare exceptions. They may be faults or a right way, so the rule is named and left out.
+	refutes bool
+}
+
+// include adds the instances of a limit that this one covers.
+func (b *breach) include(other breach) {
+	b.withRows = sortedSet(slices.Concat(b.withRows, other.withRows))
+	b.late = sortedSet(slices.Concat(b.late, other.late))
+}
+
+// addTo gives a hint the evidence of the existing rows. The judge finds the watched instances that break it, but cannot date those rows.
+func (b breach) addTo(h *mine.Hint, child *Node) {
+	if b.refutes {
+		h.Needs = math.MaxInt
+	}
 	if len(b.late) == 0 {
 		return
 	}
-	h.Counted, h.Support, h.Broken = true, b.inTime, len(b.late)
+	h.Counted, h.Support, h.Broken = true, len(b.withRows)-len(b.late), len(b.late)
 	reason := fmt.Sprintf("A row of %s was created after it had entered its state.", child.Table.Name)
 	for _, id := range b.late[:min(len(b.late), mine.MaxExceptions)] {
 		h.Exceptions = append(h.Exceptions, mine.Exception{ID: id, Existing: true, Reason: reason})

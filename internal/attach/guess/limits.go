@@ -22,8 +22,8 @@ type limit struct {
 	within, entering []string
 	// cancellations, unless it is nil, has all the states that forbid it. A state that nobody has seen yet is then allowed.
 	cancellations []string
-	// breach is nil unless some instances got rows in the states of cancellations.
-	breach *breach
+	// breach has the instances that got rows after a cancellation.
+	breach breach
 	// isSeen is set if a column changed in the watch.
 	isSeen bool
 	// counts is set if it only says that a column rises by 1 on the way into the state of entering.
@@ -249,9 +249,7 @@ func (l *limit) rule(n *Node) proposal {
 		r.Description = subject + " are never changed or removed"
 	}
 	p := proposal{Hint: mine.Hint{Rule: mine.Rule{Rule: r}}, tallies: []*tally{t}}
-	if l.breach != nil {
-		l.breach.leaveOut(&p.Hint, t.of)
-	}
+	l.breach.addTo(&p.Hint, t.of)
 	return p
 }
 
