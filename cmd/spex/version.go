@@ -15,7 +15,7 @@ import (
 )
 
 // version is the version of this source. The chart, the image and the clients have the same: see TestOneVersion.
-const version = "v0.8.0"
+const version = "v0.9.0"
 
 // linkedVersion replaces version, if a build sets it: -ldflags "-X main.linkedVersion=v1.2.3".
 var linkedVersion string

@@ -16,7 +16,7 @@ RUN bash deploy/docker/rootfs /rootfs
 
 FROM scratch
 LABEL org.opencontainers.image.title="Spex" \
-      org.opencontainers.image.version="0.8.0" \
+      org.opencontainers.image.version="0.9.0" \
       org.opencontainers.image.licenses="MIT"
 # A copy between stages keeps owners and modes.
 COPY --from=build /rootfs/ /

@@ -14,7 +14,7 @@ import (
 const Newest = 13
 
 // Released is the level of the newest release.
-const Released = 12
+const Released = 13
 
 // Levels 2 and 3 came with 9e873ce. 2ceab11 has level 1.
 const (
@@ -256,7 +256,7 @@ const (
 	Pieces = 12
 )
 
-// Level 13 is not released.
+// Level 13 came with d0a6779.
 const (
 	// SortedWithdrawals: a mark withdraws the forbidden steps that have left a history in the order of their transitions. Before,
 	// that order depended on the other instances of the shard.

@@ -10,7 +10,7 @@ defmodule SpexService.MixProject do
   def project do
     [
       app: :spex_client,
-      version: "0.8.0",
+      version: "0.9.0",
       elixir: "~> 1.14",
       description: "Reports the steps of an application to a Spex cluster",
       elixirc_options: [ignore_module_conflict: true],

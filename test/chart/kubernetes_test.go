@@ -165,7 +165,7 @@ spec:
   securityContext: {runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
   containers:
     - name: spex
-      image: registry.example/spex:0.8.0
+      image: registry.example/spex:0.9.0
       args: [%s]
       env:
         - {name: SPEX_ADDR, value: "spex:7300"}
