@@ -26,7 +26,7 @@ func check(t *testing.T, err error) {
 // its state on disk, and was copied while it was open, so the second round is only in its log. From cc2fa10 on, the first round also has
 // an instance "long" with 100 steps, which is stored in pieces.
 func TestDirectoryOfARelease(t *testing.T) {
-	for _, release := range []string{"b5c8301", "7907e0d", "06252bb", "cc2fa10"} {
+	for _, release := range []string{"b5c8301", "7907e0d", "06252bb", "cc2fa10", "d0a6779"} {
 		t.Run(release, func(t *testing.T) { continueDirectoryOf(t, release) })
 	}
 }

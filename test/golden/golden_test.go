@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -57,6 +58,10 @@ func ask(address string, c call) (status int, answer any, err error) {
 
 // changing are the fields that differ from one run to the next.
 var changing = map[string]bool{"read": true, "reads": true, "acknowledged_shards": true, "index": true, "catalog_index": true, "duplicate": true, "age": true, "next_page_token": true}
+
+// changedByRestore matches what lost may say after a restore. Timers count from it, and neither the list of changes nor the reports are
+// restored.
+var changedByRestore = regexp.MustCompile(`\.(deadline is|held\[\d+\]\.until is|applied_by is|occurrences has 0)`)
 
 // wrongAdvice is what v0.6.0 said of close steps. A lower tolerance decides none of them.
 const wrongAdvice = " Also check your clocks, and lower clock_tolerance if they agree."
@@ -156,8 +161,7 @@ func TestOpensReleasedData(t *testing.T) {
 					t.Fatal(err)
 				}
 				for _, problem := range lost(c.method+" "+c.path, before.Answers[c.method+" "+c.path], now) {
-					// Timers count from a restore, and neither the list of changes nor the reports are restored.
-					if !restored || !strings.Contains(problem, ".deadline is") && !strings.Contains(problem, ".applied_by is") && !strings.Contains(problem, ".occurrences has 0") {
+					if !restored || !changedByRestore.MatchString(problem) {
 						t.Error(problem)
 					}
 				}
@@ -176,7 +180,21 @@ func TestOpensReleasedData(t *testing.T) {
 			if before.Level >= piecesLevel {
 				wantPieces(t, s.HTTPAddr())
 			}
+			if before.Level >= claimsLevel {
+				wantClaims(t, s.HTTPAddr())
+				if !restored { // a restore forgets which deviations an expired acceptance has cleared, and then counts one too few
+					wantCleared(t, s.HTTPAddr())
+				}
+			}
 		})
+	}
+}
+
+// perform performs a call that must succeed.
+func perform(t *testing.T, address string, c call) {
+	t.Helper()
+	if status, answer, err := ask(address, c); err != nil || status != http.StatusOK {
+		t.Fatalf("%s %s: %d, %v, %v", c.method, c.path, status, answer, err)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -50,14 +49,16 @@ func TestMake(t *testing.T) {
 			if last.Level >= piecesLevel {
 				todo = append(piecesStory(), todo...)
 			}
+			if last.Level >= claimsLevel {
+				outlastAcceptance(t, address)
+				todo = append(claimsStory(), todo...)
+			}
 			if last.Level >= erasureLevel {
 				todo = append(erasureStory(), todo...)
 			}
 		}
 		for _, c := range todo {
-			if status, answer, err := ask(address, c); err != nil || status != http.StatusOK {
-				t.Fatalf("%s: %s %s: %d, %v, %v", name, c.method, c.path, status, answer, err)
-			}
+			perform(t, address, c)
 		}
 		if len(names) == 1 && last.Level >= splitLevel {
 			split(t, client)

@@ -210,6 +210,9 @@ func questions(level int) []call {
 	if level >= piecesLevel {
 		list = append(list, piecesQuestions()...)
 	}
+	if level >= claimsLevel {
+		list = append(list, claimsQuestions()...)
+	}
 	if level >= erasureLevel {
 		list = append(list, call{"GET", clinic + "deviations", ""}, call{"GET", clinic + "instances/private", ""})
 	}
