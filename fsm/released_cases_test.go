@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/testkit/tape"
 	"github.com/spexio/spex/internal/verdict/timeline"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // A recordedStep is a command that a shard has answered with a step, and its instance after the entry.
@@ -33,15 +34,22 @@ type recordBefore struct {
 
 // recordedCases are the cases that the kind of a command does not show.
 var recordedCases = map[string]func(recordedStep) bool{
-	"a swap of close steps":           func(s recordedStep) bool { return hasSwap(s.instance) },
-	"a mark of a missing step":        func(s recordedStep) bool { return len(s.instance.Missing) > 0 },
-	"a step during a rollout":         func(s recordedStep) bool { return s.spec.Definition.GetRollout() != nil },
-	"a linked command":                func(s recordedStep) bool { return s.command.GetNeedsLink() != 0 },
-	"a step of an instance in pieces": func(s recordedStep) bool { return s.before.inSegments },
-	"a possible deviation":            func(s recordedStep) bool { return len(s.instance.Possible.GetDeviations()) > 0 },
-	"an undecided fault":              func(s recordedStep) bool { return hasUndecidedFault(s.instance) },
-	"a step after a lost commit":      func(s recordedStep) bool { return slices.ContainsFunc(s.instance.Missing, isUndone) },
-	"a deferred move to an heir":      func(s recordedStep) bool { return s.before.heir != nil && s.before.heir == s.spec },
+	"a swap of close steps":            func(s recordedStep) bool { return hasSwap(s.instance) },
+	"a mark of a missing step":         func(s recordedStep) bool { return len(s.instance.Missing) > 0 },
+	"a step during a rollout":          func(s recordedStep) bool { return s.spec.Definition.GetRollout() != nil },
+	"a linked command":                 func(s recordedStep) bool { return s.command.GetNeedsLink() != 0 },
+	"a step of an instance in pieces":  func(s recordedStep) bool { return s.before.inSegments },
+	"a possible deviation":             func(s recordedStep) bool { return len(s.instance.Possible.GetDeviations()) > 0 },
+	"an undecided fault":               func(s recordedStep) bool { return hasEvidence(s.instance, isUndecided) },
+	"a step after a lost commit":       func(s recordedStep) bool { return slices.ContainsFunc(s.instance.Missing, isUndone) },
+	"a deferred move to an heir":       func(s recordedStep) bool { return s.before.heir != nil && s.before.heir == s.spec },
+	"a beginning with an action":       func(s recordedStep) bool { return hasEvidence(s.instance, hasRecordAction) },
+	"a repeated state":                 func(s recordedStep) bool { return hasEvidence(s.instance, hasRepeats) },
+	"a step that names its stream":     func(s recordedStep) bool { return hasEvidence(s.instance, hasStream) },
+	"a mark of an awaited cause":       func(s recordedStep) bool { return slices.ContainsFunc(s.instance.Missing, isAwaited) },
+	"values of a possible deviation":   func(s recordedStep) bool { return slices.ContainsFunc(s.instance.PossibleDeviations(), hasValues) },
+	"a rule that is listed elsewhere":  func(s recordedStep) bool { return s.instance.Rules.GetListedElsewhere() != 0 },
+	"a step after a cleared deviation": func(s recordedStep) bool { return s.spec.Cleared.Len() > 0 },
 }
 
 func hasSwap(in *judge.Instance) bool {
@@ -53,16 +61,25 @@ func hasSwap(in *judge.Instance) bool {
 	return false
 }
 
-func hasUndecidedFault(in *judge.Instance) bool {
+// hasEvidence reports whether the rare evidence of some step in the history has a property.
+func hasEvidence(in *judge.Instance, holds func(*statev1.RareEvidence) bool) bool {
 	for seq := in.Seq; seq > 0 && in.History.Has(seq); seq-- {
-		if len(in.History.At(seq).Extra.GetUndecided()) > 0 {
+		if holds(in.History.At(seq).Extra) {
 			return true
 		}
 	}
 	return false
 }
 
-func isUndone(mark *statev1.MissingStep) bool { return mark.GetUndone() != nil }
+func isUndecided(e *statev1.RareEvidence) bool     { return len(e.GetUndecided()) > 0 }
+func hasRecordAction(e *statev1.RareEvidence) bool { return e.GetRecordAction() != "" }
+func hasRepeats(e *statev1.RareEvidence) bool      { return len(e.GetRepeatedAt()) > 0 }
+func hasStream(e *statev1.RareEvidence) bool       { return e.GetStream() != 0 }
+
+func isUndone(mark *statev1.MissingStep) bool  { return mark.GetUndone() != nil }
+func isAwaited(mark *statev1.MissingStep) bool { return mark.GetHeldFor() }
+
+func hasValues(d *typesv1.PossibleDeviation) bool { return len(d.GetFindings()) > 0 }
 
 func TestReleasedEntriesHaveTheRareCases(t *testing.T) {
 	r, err := tape.Load(fmt.Sprintf("testdata/released/level-%d.gob.gz", feature.Released))
