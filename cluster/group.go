@@ -16,7 +16,6 @@ type group interface {
 	ID() uint32
 	Propose(ctx context.Context, cmd *statev1.Command) (shard.Applied, error)
 	ProposeAll(ctx context.Context, cmds []*statev1.Command) ([]shard.Applied, error)
-	Submit(caller string, commands [][]byte, outcomes shard.Outcomes) error
 	Flush()
 	ReadIndex(ctx context.Context) (uint64, error)
 	WaitApplied(ctx context.Context, index uint64) error

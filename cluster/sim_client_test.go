@@ -15,7 +15,6 @@ import (
 	"github.com/spexio/spex/fsm"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/shard"
 )
 
 const (
@@ -165,52 +164,13 @@ func (c *clients) makeStep(wr *write, now checkedVersion) {
 	}
 	c.follow(wr, req)
 	wr.what = fmt.Sprintf("step %s %s %s", wr.key.ID, req.Action, req.ToState)
-	submitted := c.w.rng.IntN(2) == 0
 	wr.call = func(ctx context.Context, n *Node) (*answer, error) {
-		doubt := false
-		if submitted {
-			resp, err := submitStep(ctx, n, proto.CloneOf(req))
-			if err == nil || !api.RetryElsewhere(err) {
-				return &answer{step: resp}, asError(err)
-			}
-			c.w.counts["submitted elsewhere"]++
-			doubt = !err.NotApplied
-		}
 		res := n.Transitions(ctx, []*spexv1.TransitionRequest{proto.CloneOf(req)})[0]
 		if e := fsm.ErrorFromDetail(res.GetError()); e != nil {
-			e.NotApplied = e.NotApplied && !doubt
 			return nil, e
 		}
 		return &answer{step: res.GetResponse()}, nil
 	}
-}
-
-// submitStep hands a step to its shard through the deprecated methods.
-func submitStep(ctx context.Context, n *Node, req *spexv1.TransitionRequest) (*spexv1.StepResponse, *fsm.Error) {
-	id, err := n.PlaceStep(req)
-	if err != nil {
-		return nil, api.ErrorOf(err)
-	}
-	command, err := proto.Marshal(api.StepCommand(req, nil))
-	if err != nil {
-		panic(err)
-	}
-	var result fsm.Result
-	err = n.SubmitSteps(id, "", [][]byte{command}, func(_ int, results []shard.Applied) { result = results[0].Result })
-	if err != nil {
-		return nil, api.ErrorOf(err)
-	}
-	if result.Err != nil {
-		return nil, result.Err
-	}
-	return api.StepResponse(id, n.AwaitVerdict(ctx, id, result.Value.(*fsm.StepResult))), nil
-}
-
-func asError(e *fsm.Error) error {
-	if e == nil {
-		return nil
-	}
-	return e
 }
 
 // send sends a write to a random node, and checks the answer.

@@ -7,9 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -66,28 +63,6 @@ func (r *logReplica) ProposeAll(ctx context.Context, cmds []*statev1.Command) ([
 
 // Flush has nothing to do, since the simulation defers no command.
 func (r *logReplica) Flush() {}
-
-func (r *logReplica) Submit(_ string, commands [][]byte, outcomes shard.Outcomes) error {
-	cmds := make([]*statev1.Command, len(commands))
-	for i, data := range commands {
-		cmds[i] = &statev1.Command{}
-		if err := proto.Unmarshal(data, cmds[i]); err != nil {
-			panic(err)
-		}
-	}
-	applied, err := r.ProposeAll(context.Background(), cmds)
-	if e := api.ErrorOf(err); applied == nil && e != nil {
-		if e.NotApplied {
-			return err
-		}
-		applied = make([]shard.Applied, len(cmds))
-		for i := range applied {
-			applied[i].Result.Err = e
-		}
-	}
-	outcomes(0, applied)
-	return nil
-}
 
 // ReadIndex asks the voters for their terms, like a real group.
 func (r *logReplica) ReadIndex(ctx context.Context) (uint64, error) {

@@ -279,14 +279,6 @@ func (s *Shard) Outcome(r *statev1.ReportRecord) (Outcome, *typesv1.Judgement) {
 	return o, version.WithExplanation(t, judgement)
 }
 
-// Allowed reports whether the specification allows the step that a report of a deviation is about.
-//
-// Deprecated: Use [Shard.Outcome].
-func (s *Shard) Allowed(r *statev1.ReportRecord) bool {
-	o, _ := s.Outcome(r)
-	return o.Conformance == conformance.New
-}
-
 // Finding returns the finding of a report, with its explanation added. The report must have a finding, or a possible deviation. For that
 // it returns the finding that the step would have if the fault were proved, whose explanation is empty if the shard has kept too little.
 func (s *Shard) Finding(r *statev1.ReportRecord) *typesv1.Finding {

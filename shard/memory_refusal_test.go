@@ -19,10 +19,6 @@ func TestAGroupWithoutMemoryRefusesNewInstances(t *testing.T) {
 			e, ok := err.(*fsm.Error)
 			return ok && e.Reason == typesv1.Reason_REASON_MEMORY && e.NotApplied && strings.Contains(e.Message, "no memory")
 		}
-		data, err := g.encodeCommand(nil, put("v"))
-		if err != nil {
-			t.Fatal(err)
-		}
 		begin := &statev1.Command{Kind: &statev1.Command_InitInstance{InitInstance: &statev1.InitInstance{}}}
 
 		g.RefuseForMemory("no memory", false)
@@ -30,16 +26,10 @@ func TestAGroupWithoutMemoryRefusesNewInstances(t *testing.T) {
 			t.Errorf("a new instance: %v", err)
 		}
 		c.put(leader, "a step")
-		if err := g.Submit("", [][]byte{data}, func(int, []Applied) {}); err != nil {
-			t.Errorf("a submitted step: %v", err)
-		}
 
 		g.RefuseForMemory("no memory", true)
 		if _, err := g.Propose(context.Background(), put("v")); !isRefusal(err) {
 			t.Errorf("a step without any memory: %v", err)
-		}
-		if err := g.Submit("", [][]byte{data}, func(int, []Applied) {}); !isRefusal(err) {
-			t.Errorf("a submitted step without any memory: %v", err)
 		}
 		if _, err := g.ReadIndex(context.Background()); err != nil {
 			t.Errorf("a read: %v", err)
@@ -47,7 +37,7 @@ func TestAGroupWithoutMemoryRefusesNewInstances(t *testing.T) {
 
 		g.RefuseForMemory("", false)
 		c.put(leader, "later")
-		c.agree([]string{"a step", "v", "later"}, c.ids...)
+		c.agree([]string{"a step", "later"}, c.ids...)
 	})
 }
 

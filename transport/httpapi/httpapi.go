@@ -147,8 +147,7 @@ func New(cfg Config) (*API, error) {
 		runtime.WithErrorHandler(a.handleError),
 		runtime.WithStreamErrorHandler(a.streamStatus),
 		runtime.WithRoutingErrorHandler(a.handleRoutingError),
-		runtime.WithMiddlewares(a.checkTimeout, a.guardBody, a.checkDryRun, a.unescapeParams, markOldVerify),
-		runtime.WithForwardResponseOption(tellOldVerify),
+		runtime.WithMiddlewares(a.checkTimeout, a.guardBody, a.checkDryRun, a.unescapeParams),
 		runtime.WithDisablePathLengthFallback(),
 	)
 	if err := a.register(); err != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/spexio/spex/query"
 	"github.com/spexio/spex/ring"
 	"github.com/spexio/spex/spec"
-	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
+	"github.com/spexio/spex/transport/rpc"
 )
 
 // limits are the constants of docs/guarantees.md#limits.
@@ -53,8 +53,8 @@ var limits = map[string]int{
 	"fsm.MaxSpecificationVersions": fsm.MaxSpecificationVersions,
 	"fsm.MaxDeviations":            fsm.MaxDeviations,
 	"fsm.MaxFrontierPlaces":        fsm.MaxFrontierPlaces,
-	"transport.MaxWatches":         transport.MaxWatches,
-	"transport.MaxRequestBytes":    transport.MaxRequestBytes,
+	"transport.MaxWatches":         rpc.MaxWatches,
+	"transport.MaxRequestBytes":    rpc.MaxRequestBytes,
 	"httpapi.DefaultMaxBody":       httpapi.DefaultMaxBody,
 	"httpapi.DefaultMaxUpload":     httpapi.DefaultMaxUpload,
 	"httpapi.DefaultMaxRequests":   httpapi.DefaultMaxRequests,
