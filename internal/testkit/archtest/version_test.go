@@ -20,7 +20,6 @@ func TestOneVersion(t *testing.T) {
 		"sdk/typescript/package.json":      `"version": "(.+)"`,
 		"sdk/typescript/package-lock.json": `"@spexio/client",\s+"version": "(.+)"`,
 		"CHANGELOG.md":                     `(?s)\A.*?\n## v(\S+)`,
-		"docs/upgrading.md":                `\| v(\S+) \|.*\n\n`,
 		"docs/getting-started.md":          `spex_v([^_]+)_`,
 		"docs/kubernetes.md":               `registry\.example/spex:(\S+)`,
 		"test/chart/kubernetes_test.go":    `registry\.example/spex:(\S+)`,
@@ -37,21 +36,27 @@ func TestOneVersion(t *testing.T) {
 	}
 }
 
-// TestOnlyTheTableOfVersionsNamesCommits checks that the table has each release, and that pages name releases by their numbers.
-func TestOnlyTheTableOfVersionsNamesCommits(t *testing.T) {
-	table := section(t, read(t, "docs/upgrading.md"), "Versions")
+// TestOnlyTheChangelogNamesCommits checks that each release has its commit under its heading, and that pages name releases by their numbers.
+func TestOnlyTheChangelogNamesCommits(t *testing.T) {
+	heading := regexp.MustCompile("(?m)^## v\\S+\n\nCommit `([0-9a-f]{7})`, feature level \\d+\\.")
+	changelog, released := read(t, "CHANGELOG.md"), map[string]bool{}
+	for _, m := range heading.FindAllStringSubmatch(changelog, -1) {
+		released[m[1]] = true
+	}
 	commits := regexp.MustCompile(`\b[0-9a-f]{40}\b`).FindAllString(read(t, ".ci/compatible"), -1)
 	if len(commits) == 0 {
 		t.Fatal(".ci/compatible names no release")
 	}
 	for _, commit := range commits {
-		short := commit[:7]
-		if !strings.Contains(table, "| `"+short+"` |") {
-			t.Errorf("the table of docs/upgrading.md lacks the release %s", short)
+		if !released[commit[:7]] {
+			t.Errorf("CHANGELOG.md has no version with the commit %s and a feature level under its heading", commit[:7])
 		}
-		for _, page := range pages(t) {
-			if strings.Contains(strings.Replace(read(t, page), table, "", 1), short) {
-				t.Errorf("%s names the commit %s: name its version", page, short)
+	}
+	for _, page := range pages(t) {
+		text := heading.ReplaceAllString(read(t, page), "")
+		for commit := range released {
+			if strings.Contains(text, commit) {
+				t.Errorf("%s names the commit %s: name its version", page, commit)
 			}
 		}
 	}
