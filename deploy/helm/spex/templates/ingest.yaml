@@ -1,7 +1,7 @@
 {{- $selector := include "spex.selector" (merge (dict "component" "ingest") .) }}
 {{- $prefix := printf "%s-ingest-" (include "spex.fullname" .) }}
 {{- if not (hasPrefix "spex" .Chart.Name) }}
-{{- /* Under such an alias, chart 0.1.0 gave a Deployment the selector of the servers. Only a new name can get a new selector. */}}
+{{- /* A selector cannot change, and an installation under such an alias may have the shorter name with the selector of the servers. */}}
 {{- $prefix = printf "%s-spex-ingest-" (include "spex.fullname" .) }}
 {{- end }}
 {{- $taken := dict }}

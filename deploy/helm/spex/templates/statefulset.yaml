@@ -120,7 +120,6 @@ spec:
             # still takes connections.
             - {name: SPEX_STOP_DELAY, value: 5s}
             {{- if .Values.auth.tokens }}
-            # Not in spex.yaml: a server of an older version that restarts during an upgrade would refuse the setting there.
             - {name: SPEX_GRANTS_FILE, value: /etc/spex/config/grants}
             {{- end }}
             # For commands that people run in the pod.
