@@ -37,7 +37,7 @@ generate: ## generate the protobuf code and the descriptions of the HTTP API
 docs: ## generate the reference of the commands
 	go run ./cmd/spex docs docs/cli
 	go test ./cmd/spex -run TestJSONReference -update
-	go test ./server -run TestMonitoringNamesMetrics -update
+	go test ./internal/server -run TestMonitoringNamesMetrics -update
 	go test ./internal/ingest -run TestMetricsPage -update
 
 tidy: ## tidy both modules

@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spexio/spex/internal/wire/slot"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/ring/slot"
 )
 
 // onEachRelease runs a test with servers that accept links, and with older ones.

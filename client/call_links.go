@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
+	"github.com/spexio/spex/internal/wire/slot"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/ring/slot"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Begin is an argument for WithAfter. It stands for the request that begins the instance, whatever

@@ -6,9 +6,9 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // EraseFilter selects what Erase erases: either IDs or Where.

@@ -8,10 +8,10 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/fields"
 	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // No caller waits for the refusal of a queued call or of a row of the outbox. So an unusable field must not cost the step.

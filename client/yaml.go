@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // ApplyYAML stores the specification of a YAML document, as ApplySpecification does. Programs

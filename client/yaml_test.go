@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // TestApplyYAMLNamesTheLine: ApplyYAML reports an error in the document before it sends a

@@ -4,8 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 
-	"github.com/spexio/spex/api"
-	"github.com/spexio/spex/auth"
+	"github.com/spexio/spex/internal/auth"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/wire/callctx"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

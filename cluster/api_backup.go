@@ -7,12 +7,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/cluster/internal/route"
-	"github.com/spexio/spex/cluster/states"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/shardparts"
+	"github.com/spexio/spex/internal/node/states"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

@@ -3,8 +3,8 @@ package cluster
 import (
 	"testing"
 
-	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/auth"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -3,9 +3,9 @@ package cluster
 import (
 	"context"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/node/models"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"

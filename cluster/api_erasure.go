@@ -5,17 +5,17 @@ import (
 	"context"
 	"slices"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // EraseInstances selects a page of instances and begins their erasure. It waits for the shards as long as ctx allows,

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/migration"
 	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/protocol"

@@ -6,14 +6,14 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/query"
 )
 
 // listNewest merges the latest instances of all shards. It asks all of them for what follows one place, again and

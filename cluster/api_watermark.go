@@ -8,11 +8,11 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/accounts"
-	"github.com/spexio/spex/internal/verdict/settle"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/wire/callctx"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

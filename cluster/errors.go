@@ -3,8 +3,8 @@ package cluster
 import (
 	"fmt"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/api"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/spexio/spex/cluster/memwatch"
+	"github.com/spexio/spex/internal/node/memwatch"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

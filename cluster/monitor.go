@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/sys/panics"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )

@@ -6,10 +6,10 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/spexio/spex/cluster/diskspace"
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/cluster/memwatch"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/diskspace"
+	"github.com/spexio/spex/internal/node/memwatch"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/shard"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/cluster/internal/placer"
-	"github.com/spexio/spex/cluster/plan"
+	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/fsm"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/notes"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/diskstate"
+	"github.com/spexio/spex/internal/storage/notes"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/shard"

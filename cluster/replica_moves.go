@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/cluster/diskspace"
+	"github.com/spexio/spex/internal/node/diskspace"
 	"github.com/spexio/spex/internal/sys/failpoint"
 )
 

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/clock"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/ring"
-	"github.com/spexio/spex/spec"
 )
 
 // checks receives every entry when it is committed, and keeps its own record of the effects.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/cluster/plan"
+	"github.com/spexio/spex/cluster/internal/plan"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

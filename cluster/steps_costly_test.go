@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/node/effort"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/signal"

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cluster/internal/clock"
-	"github.com/spexio/spex/cluster/timers"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/node/timers"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

@@ -4,7 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/cluster/internal/placer"
-	"github.com/spexio/spex/cluster/plan"
+	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -4,11 +4,11 @@ import (
 	"crypto/sha256"
 	"testing"
 
-	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/ledger"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/spexio/spex/fsm/internal/judge"
-	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/positions"
-	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/fsm/internal/requests"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/sorted"
 	"github.com/spexio/spex/internal/verdict/rules"

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/sieve"
 )

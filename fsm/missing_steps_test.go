@@ -10,15 +10,15 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machinetest"
-	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/fsm/internal/requests"
+	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

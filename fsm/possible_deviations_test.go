@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"

@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/tape"
 	"github.com/spexio/spex/internal/verdict/timeline"

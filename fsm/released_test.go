@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/testkit/tape"
 	"github.com/spexio/spex/internal/testkit/tape/replay"
 	"github.com/spexio/spex/internal/verdict/rules/compile"

@@ -11,11 +11,11 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 const loanRules = byName + `cause_timeout: 1h

@@ -9,17 +9,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/catalog"
-	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 type (

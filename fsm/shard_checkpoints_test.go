@@ -16,11 +16,11 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/storage/kv"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

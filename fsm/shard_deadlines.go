@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/judge"
-	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/bug"
 	"github.com/spexio/spex/internal/verdict/impact"

@@ -6,18 +6,18 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/judge"
-	"github.com/spexio/spex/fsm/internal/machine"
-	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/fsm/internal/requests"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 const (

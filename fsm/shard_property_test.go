@@ -12,13 +12,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"github.com/spexio/spex/fsm/internal/judge"
-	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/machinetest"
-	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/fsm/internal/requests"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/oldids"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

@@ -5,13 +5,13 @@ import (
 	"math"
 	"slices"
 
-	"github.com/spexio/spex/fsm/internal/judge"
-	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

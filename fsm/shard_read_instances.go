@@ -4,15 +4,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/judge"
-	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/recordstore"
-	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/fsm/internal/requests"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/sieve"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

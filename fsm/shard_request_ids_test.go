@@ -10,10 +10,10 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
-	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/fsm/internal/requests"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/oldids"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

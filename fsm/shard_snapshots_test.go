@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/testkit/long"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

@@ -10,12 +10,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/recordstore"
-	"github.com/spexio/spex/fsm/reports"
-	"github.com/spexio/spex/fsm/stage"
+	"github.com/spexio/spex/fsm/internal/stage"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/impact"
+	"github.com/spexio/spex/internal/verdict/reports"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/ring"

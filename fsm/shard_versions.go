@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/catalog"
-	"github.com/spexio/spex/fsm/internal/judge"
-	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/sorted"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"

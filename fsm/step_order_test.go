@@ -14,9 +14,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"github.com/spexio/spex/fsm/internal/catalog"
-	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/allocated"
 	"github.com/spexio/spex/internal/testkit/busy"

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

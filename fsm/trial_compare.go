@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Tried is the result of a dry run for one stored instance: how its verdicts would change under the specification that was tried.

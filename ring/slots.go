@@ -3,7 +3,7 @@ package ring
 import (
 	"fmt"
 
-	"github.com/spexio/spex/ring/slot"
+	"github.com/spexio/spex/internal/wire/slot"
 )
 
 // Slots is the number of slots into which instances are hashed.

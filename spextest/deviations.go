@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/internal/text/wording"
-	"github.com/spexio/spex/internal/verdict/triage"
-	"github.com/spexio/spex/model"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

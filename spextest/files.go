@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/sys/atomicfile"
-	"github.com/spexio/spex/model"
 )
 
 const (

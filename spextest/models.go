@@ -9,16 +9,16 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/lts"
+	"github.com/spexio/spex/internal/lts/explain"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/model/picture"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/internal/verdict/lookup"
-	"github.com/spexio/spex/internal/verdict/triage"
-	"github.com/spexio/spex/lts"
-	"github.com/spexio/spex/lts/explain"
-	"github.com/spexio/spex/model"
-	"github.com/spexio/spex/model/picture"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // seen has the steps that the tests of this run took with the instances of a specification.

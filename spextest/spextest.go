@@ -53,10 +53,10 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/client/local"
+	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/spec/specfile"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
-	"github.com/spexio/spex/internal/verdict/specfile"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 var mergeFlag = flag.Bool("spex.merge", false, "add what the tests do to the models that are there, instead of beginning with empty ones")

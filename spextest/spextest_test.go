@@ -14,8 +14,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/spexio/spex/model"
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -6,16 +6,16 @@ import (
 	"io"
 	"sync"
 
-	"github.com/spexio/spex/api"
-	"github.com/spexio/spex/cluster/timers"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/node/models"
+	"github.com/spexio/spex/internal/node/timers"
+	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/query"
 	"github.com/spexio/spex/ring"
 )
 

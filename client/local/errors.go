@@ -3,9 +3,9 @@ package local
 import (
 	"errors"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/api"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

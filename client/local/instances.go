@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/accounts"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/query"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/query"
 )
 
 // InitInstance begins an instance.

@@ -6,10 +6,10 @@ import (
 	"runtime/debug"
 	"slices"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/models"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

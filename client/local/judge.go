@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"runtime/debug"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/node/api"
 )
 
 // maxComputing bounds how many judgements against one specification are computed

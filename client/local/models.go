@@ -6,9 +6,9 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/api"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

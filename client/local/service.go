@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/node/models"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"

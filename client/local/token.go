@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/internal/node/api"
 )
 
 // The kinds of page tokens. A call must refuse a token of another kind or of another

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/cluster/plan"
+	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/ring"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/cmd/spex/internal/model"
 	"github.com/spexio/spex/cmd/spex/internal/spec"

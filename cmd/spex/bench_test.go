@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/cmd/spex/bench"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/bench"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

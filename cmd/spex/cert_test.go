@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/cmd/spex/access"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/access"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/wire/certs"
 )
 

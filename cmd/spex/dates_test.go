@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/ledger"
-	"github.com/spexio/spex/model"
 )
 
 func TestCommandsDateAMissedDeadlineByItself(t *testing.T) {

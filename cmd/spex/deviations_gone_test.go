@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 func TestAdviceKeepsTheRuleOnceAllInstancesAreGone(t *testing.T) {

@@ -17,19 +17,19 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/client/local"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/watch"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/ledger"
-	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/internal/webhook"
+	"github.com/spexio/spex/internal/webhook/digest"
+	"github.com/spexio/spex/internal/webhook/format"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/test/inproc"
-	"github.com/spexio/spex/webhook"
-	"github.com/spexio/spex/webhook/digest"
-	"github.com/spexio/spex/webhook/format"
 )
 
 // parcelSpec lets an instance deviate in every way.

@@ -11,10 +11,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/server"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
-	"github.com/spexio/spex/transport/rpc"
+	"github.com/spexio/spex/transport"
 )
 
 const alarmingOrder = `transitions:
@@ -177,7 +177,7 @@ func withoutApply(t *testing.T, s *server.Server) address {
 		}
 		return next(srv, stream)
 	}
-	return listen(t, rpc.NewAPIServer(s.Node(), rpc.APIOptions{ServerOptions: []grpc.ServerOption{grpc.ChainStreamInterceptor(refuse)}}))
+	return listen(t, transport.NewAPIServer(s.Node(), transport.APIOptions{ServerOptions: []grpc.ServerOption{grpc.ChainStreamInterceptor(refuse)}}))
 }
 
 func TestAFalseAlarmIsNeverHalfAccepted(t *testing.T) {

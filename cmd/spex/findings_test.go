@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/verdict/ledger"
-	"github.com/spexio/spex/internal/verdict/triage"
 )
 
 const tabSpec = `

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/testkit/long"
 )
 

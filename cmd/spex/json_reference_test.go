@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 // TestJSONReference generates the tables of docs/cli/json.md from the source of the structs, and compares
@@ -35,7 +35,7 @@ func TestJSONReference(t *testing.T) {
 	if !ok {
 		t.Fatalf("docs/cli/json.md lacks the line %s", marker)
 	}
-	r := &jsonReference{t: t, structs: parseStructs(t, "*.go", "*/*.go", "internal/*/*.go", "../../lts/hml/*.go"), shown: map[string]bool{}}
+	r := &jsonReference{t: t, structs: parseStructs(t, "*.go", "*/*.go", "internal/*/*.go", "../../internal/lts/hml/*.go"), shown: map[string]bool{}}
 	want := r.render()
 	for name := range r.structs {
 		if strings.HasSuffix(name, "JSON") && !r.shown[name] {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 // writeLoans writes a history of loans with four events each. In one of a hundred, the second event is wrong.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 // Where a log could be misread, log check and replay say so in the same words.

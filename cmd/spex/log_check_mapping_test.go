@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/api"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/logs"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/cmd/spex/internal/logs"
 	"github.com/spexio/spex/internal/testkit/long"

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/term"
 	"google.golang.org/grpc/grpclog"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 func main() {

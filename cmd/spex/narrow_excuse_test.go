@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/feature"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/transport/rpc"
+	"github.com/spexio/spex/transport"
 )
 
 const labelledOrder = `transitions: [[new, send, sent], {action: [row, check], in: any}]
@@ -117,7 +117,7 @@ func TestAnOlderClusterMovesFinishedInstancesAtOnce(t *testing.T) {
 	s.parcel("!a", "by=post", heavyParcel)
 	older := withFault(t, server, func(req any, serve func() (any, error)) (any, error) {
 		if r, _ := req.(*spexv1.MigrateInstancesRequest); len(r.GetSupersededVersions()) > 0 {
-			return nil, rpc.StatusFromError(feature.Refusal("it needs", feature.Heirs, feature.Heirs-1, feature.UpgradeAll))
+			return nil, transport.StatusFromError(feature.Refusal("it needs", feature.Heirs, feature.Heirs-1, feature.UpgradeAll))
 		}
 		return serve()
 	})

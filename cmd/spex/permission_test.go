@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/auth/guard"
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/auth/guard"
+	"github.com/spexio/spex/internal/server"
 )
 
 func TestPermissionErrorNamesTheNamespace(t *testing.T) {

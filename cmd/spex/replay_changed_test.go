@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 // changedLog writes one case c-1 with the given activities, one each minute.

@@ -6,22 +6,22 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/spexio/spex/cmd/spex/access"
-	"github.com/spexio/spex/cmd/spex/backup"
-	"github.com/spexio/spex/cmd/spex/bench"
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/cmd/spex/cluster"
-	"github.com/spexio/spex/cmd/spex/drill"
+	"github.com/spexio/spex/cmd/spex/internal/access"
 	"github.com/spexio/spex/cmd/spex/internal/attach"
+	"github.com/spexio/spex/cmd/spex/internal/backup"
+	"github.com/spexio/spex/cmd/spex/internal/bench"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cluster"
 	"github.com/spexio/spex/cmd/spex/internal/compare"
+	"github.com/spexio/spex/cmd/spex/internal/drill"
 	"github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/cmd/spex/internal/logs"
 	"github.com/spexio/spex/cmd/spex/internal/model"
+	"github.com/spexio/spex/cmd/spex/internal/notify"
 	"github.com/spexio/spex/cmd/spex/internal/serve"
 	"github.com/spexio/spex/cmd/spex/internal/spec"
 	"github.com/spexio/spex/cmd/spex/internal/watch"
-	"github.com/spexio/spex/cmd/spex/notify"
 )
 
 const rootLong = `Spex checks that running systems follow their specification. Your services report each

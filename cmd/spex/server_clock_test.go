@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	settling "github.com/spexio/spex/internal/verdict/settle"
-	"github.com/spexio/spex/internal/verdict/triage"
-	"github.com/spexio/spex/server"
+	settling "github.com/spexio/spex/internal/report/settle"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/server"
 )
 
 // serverClock runs like the real clock, but skips the time in which findings settle. It does so only when a server tells a gate to

@@ -14,12 +14,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
-	"github.com/spexio/spex/transport/rpc"
+	"github.com/spexio/spex/transport"
 )
 
 // serverEpoch is what the clock of a server shows when it starts. No file of the tests has a time of that day, so the
@@ -151,7 +151,7 @@ func withFault(t *testing.T, s *server.Server, f fault) address {
 		}
 		return next(srv, stream)
 	}
-	return listen(t, rpc.NewAPIServer(s.Node(), rpc.APIOptions{
+	return listen(t, transport.NewAPIServer(s.Node(), transport.APIOptions{
 		Interceptors: []grpc.UnaryServerInterceptor{intercept}, ServerOptions: []grpc.ServerOption{grpc.ChainStreamInterceptor(separate)},
 	}))
 }

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/sys/atomicfile"
 )
 

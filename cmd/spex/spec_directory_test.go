@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 func TestApplyTakesADirectory(t *testing.T) {

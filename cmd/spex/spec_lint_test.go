@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 func TestStrictLintNotesARuleThatNeverFails(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 // Each recipe of the manual passes, has no warning, and quotes what Spex says about its faulty run.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/internal/testkit/seed"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 // The clock of the machine that runs the commands is ten years ahead of the cluster's.

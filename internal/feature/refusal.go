@@ -3,7 +3,7 @@ package feature
 import (
 	"errors"
 
-	"github.com/spexio/spex/fsm/refusal"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

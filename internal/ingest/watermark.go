@@ -14,9 +14,9 @@ import (
 	"golang.org/x/time/rate"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/signal"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

@@ -36,7 +36,7 @@ func TestTheConsoleHasTheWordsOfTheCommands(t *testing.T) {
 		}
 		return strings.TrimSpace(string(data))
 	}
-	script := strings.ReplaceAll(read("console/assets/steptext.js"), "\nexport ", "\n")
+	script := strings.ReplaceAll(read("internal/server/console/assets/steptext.js"), "\nexport ", "\n")
 	for paragraph := range strings.SplitSeq(read("internal/text/steptext/testdata/prose.txt"), "\n\n") {
 		text, changed, _ := strings.Cut(paragraph, "\n")
 		got, err := chromedp.Run(ctx, chromedp.Evaluate[string](fmt.Sprintf("{%s\nprose(%q)}", script, text)))

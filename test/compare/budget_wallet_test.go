@@ -16,9 +16,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/busy"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // walletBudgets has the most bytes that a step of each load may allocate on a server, as a multiple of a step of its baseline.

@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/cmd/spex/bench"
 	"github.com/spexio/spex/internal/sys/cputime"
 	"github.com/spexio/spex/internal/sys/signal"
 )
@@ -136,8 +135,21 @@ func (c *cluster) load(ctx context.Context, r row, duration time.Duration) (figu
 	return figures{rate: b.TransitionsPerSecond, p50: b.P50Millis, p99: b.P99Millis, servers: b.ServerMicros, client: b.ClientMicros, bytes: b.ServerBytes}, nil
 }
 
+// benchResult has the fields of 'spex bench -o json' that the comparisons read.
+type benchResult struct {
+	Transitions          int64   `json:"transitions"`
+	TransitionsPerSecond float64 `json:"transitions_per_second"`
+	P50Millis            float64 `json:"p50_ms"`
+	P99Millis            float64 `json:"p99_ms"`
+	Errors               int64   `json:"errors"`
+	ClientMicros         float64 `json:"client_cpu_us"`
+	ServerMicros         float64 `json:"server_cpu_us"`
+	Servers              int     `json:"servers_measured"`
+	ServerBytes          float64 `json:"server_alloc_bytes"`
+}
+
 // bench runs 'spex bench' against servers of the cluster.
-func (c *cluster) bench(ctx context.Context, program string, addrs []string, flags ...string) (result bench.ResultJSON, err error) {
+func (c *cluster) bench(ctx context.Context, program string, addrs []string, flags ...string) (result benchResult, err error) {
 	// The cluster is deleted as a whole, so nobody waits for the deletion of instances.
 	args := append([]string{"bench", "-o", "json", "--keep"}, flags...)
 	if c.isEtcd {

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/snapshot"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
+	"github.com/spexio/spex/internal/storage/snapshot"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/ring"
 )

@@ -40,7 +40,7 @@ func (b *sizeRun) cold(ctx context.Context, n *node) error {
 	return err
 }
 
-// consoleCalls returns what console/assets/pages/instances.js asks for the instances in a state: the list comes first.
+// consoleCalls returns what internal/server/console/assets/pages/instances.js asks for the instances in a state: the list comes first.
 func consoleCalls(state string) []string {
 	return []string{
 		"instances?state=" + state + "&page_size=50&order=INSTANCE_ORDER_UPDATED&paged=true",

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drill"
 	"github.com/spexio/spex/internal/sys/broken"
 )
 

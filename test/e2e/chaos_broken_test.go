@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drill"
 	"github.com/spexio/spex/internal/sys/broken"
 )
 

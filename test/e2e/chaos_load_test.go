@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drill"
 )
 
 // chaosCall is the timeout for a call of the workload. It is shorter than an election, so that the

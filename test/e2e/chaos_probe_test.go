@@ -14,7 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drill"
 )
 
 // probePace is the pause between two writes of a probe.

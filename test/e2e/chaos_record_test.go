@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drill"
 )
 
 // outage describes what a fault cost. It is a line of the record file.

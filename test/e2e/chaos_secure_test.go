@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spexio/spex/internal/drillkit"
+	"github.com/spexio/spex/internal/drill/drillkit"
 )
 
 // secure makes the files with which the nodes run as in production: with TLS and tokens.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/drillkit"
+	"github.com/spexio/spex/internal/drill/drillkit"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drill"
 	"github.com/spexio/spex/internal/testkit/longlived"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

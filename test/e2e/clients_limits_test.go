@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // This file has the scenarios in which a client meets a limit: of a step, of a gateway, or of its own queue.

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drill"
 )
 
 // TestDrillAgents: agents run the nodes of a cluster, and cause the faults that a drill asks for.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drill"
 	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/sys/panics"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/drillkit"
+	"github.com/spexio/spex/internal/drill/drillkit"
 )
 
 // buildElixirShop makes repositories of the package and of a library, and a release of the project that takes both. The library is

@@ -24,8 +24,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/drill"
-	"github.com/spexio/spex/internal/drillkit"
+	"github.com/spexio/spex/internal/drill"
+	"github.com/spexio/spex/internal/drill/drillkit"
 	"github.com/spexio/spex/internal/sys/freeport"
 	"github.com/spexio/spex/internal/testkit/launch"
 	"github.com/spexio/spex/internal/testkit/long"

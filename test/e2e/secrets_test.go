@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/drillkit"
+	"github.com/spexio/spex/internal/drill/drillkit"
 	"github.com/spexio/spex/internal/sys/bug"
 )
 

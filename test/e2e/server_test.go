@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/testkit/launch"
-	"github.com/spexio/spex/webhook/format"
+	"github.com/spexio/spex/internal/webhook/format"
 )
 
 func applyText(t *testing.T, s *servers, text string) {

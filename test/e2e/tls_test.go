@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drill"
 )
 
 // rotationFor sets how long TestRotateUnderADrill takes, for example 10m.

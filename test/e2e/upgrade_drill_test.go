@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drill"
 )
 
 // dialNamespace returns a client for a namespace, which the end of the test closes.

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/testkit/busy"
-	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cluster/diskspace"
+	"github.com/spexio/spex/internal/node/diskspace"
+	"github.com/spexio/spex/internal/server"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard/store"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/internal/server"
 )
 
 // What an earlier release stored can be erased, but only once that release can no longer take part.

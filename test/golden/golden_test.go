@@ -18,11 +18,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster/gossip"
+	"github.com/spexio/spex/internal/backup"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/longlived"
-	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/internal/server"
 )
 
 // While a node of level 8 may take part, nothing that needs more seems to have worked.

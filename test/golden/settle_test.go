@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/internal/server"
 )
 
 func TestSettleTimeNeedsFinishedUpgrade(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/internal/server"
 )
 
 // The shards of an earlier release know nothing of slots. They split once that release can no longer take part, and respond as before.

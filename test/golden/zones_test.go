@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
-	"github.com/spexio/spex/server"
 )
 
 // An earlier release cannot read a zone or auto_split, so the catalog gets them only when that release can no longer take part.

@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/auth"
-	"github.com/spexio/spex/auth/guard"
-	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/auth"
+	"github.com/spexio/spex/internal/auth/guard"
+	"github.com/spexio/spex/internal/backup"
+	"github.com/spexio/spex/internal/server"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 )
 
 func singleNode(t *testing.T, configure func(*server.Config)) *Cluster {

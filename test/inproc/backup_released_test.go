@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/testkit/oldschema"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

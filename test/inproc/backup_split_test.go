@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/internal/backup"
+	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/testkit/long"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

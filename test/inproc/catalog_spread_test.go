@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/auth"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

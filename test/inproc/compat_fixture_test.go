@@ -11,7 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/client/local"
-	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/shard"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/gossip"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/memnet"
-	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )
 

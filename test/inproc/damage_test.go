@@ -11,9 +11,9 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster"
 	"github.com/spexio/spex/internal/node/diskstate"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/longlived"
-	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )
 

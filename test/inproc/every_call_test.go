@@ -12,13 +12,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/wire/certs"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/transport/rpc"
+	"github.com/spexio/spex/transport"
 )
 
 // nodeCondition is a condition in which node 0 gets every call.
@@ -44,7 +44,7 @@ var nodeConditions = []nodeCondition{
 		t.Cleanup(open)
 		elsewhere := c.ClientWith(c.secrets.Options(client.Options{}, c.secrets.Admin), 1)
 		apply(t, elsewhere, pingPong("late"))
-		time.AfterFunc(2*rpc.DefaultSlowRequest, open)
+		time.AfterFunc(2*transport.DefaultSlowRequest, open)
 		return open
 	}},
 	{name: "without a quorum", unknown: codes.Unavailable, slow: true, begin: func(_ *testing.T, c *secured, _ *gate) func() {
@@ -113,7 +113,7 @@ func sendEveryCall(t *testing.T, condition nodeCondition) {
 		}
 	}
 	sending.Wait()
-	if condition.slow && slowest.refusal < rpc.DefaultSlowRequest {
+	if condition.slow && slowest.refusal < transport.DefaultSlowRequest {
 		t.Errorf("the slowest refusal took %s, so the node was not slow", slowest.refusal)
 	}
 	for _, call := range ofPeers { // after the clients, since these calls cause elections
@@ -133,7 +133,7 @@ func sendEveryCall(t *testing.T, condition nodeCondition) {
 }
 
 // callPatience is longer than a node works on any call.
-const callPatience = 2 * rpc.DefaultMaxSealTimeout
+const callPatience = 2 * transport.DefaultMaxSealTimeout
 
 // timed makes the call, and gives up after callPatience. The node does not learn of that limit, and so sets its own deadline.
 func (c anyCall) timed(token string) response {

@@ -11,11 +11,11 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
-	"github.com/spexio/spex/transport/rpc"
+	"github.com/spexio/spex/transport"
 )
 
 // adapt is how long a cluster gets to adapt to a firewall.
@@ -68,7 +68,7 @@ func (w *walled) ready(node int) (bool, string) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return resp.GetStatus() == healthpb.HealthCheckResponse_SERVING, strings.Join(trailer.Get(rpc.StateTrailer), "")
+	return resp.GetStatus() == healthpb.HealthCheckResponse_SERVING, strings.Join(trailer.Get(transport.StateTrailer), "")
 }
 
 // pass lets time pass, in which all nodes but one must stay ready. With -1 all must.

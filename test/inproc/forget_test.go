@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/backup"
+	"github.com/spexio/spex/internal/server"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 )
 
 // An idle cluster forgets a deleted specification once the tombstones of its instances are old. What the instances did after the

@@ -19,13 +19,13 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/webhook"
+	"github.com/spexio/spex/internal/webhook/format"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
-	"github.com/spexio/spex/spec"
-	"github.com/spexio/spex/webhook"
-	"github.com/spexio/spex/webhook/format"
 )
 
 // TestMemoryDoesNotGrowWithWhatIsFinished compares the live heap of a whole server after n things have come to their end, and

@@ -13,11 +13,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drill"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
-	"github.com/spexio/spex/transport/rpc"
+	"github.com/spexio/spex/transport"
 )
 
 const (
@@ -131,7 +131,7 @@ func requestID() string { return uuid.Must(uuid.NewV7()).String() }
 func dialNode(t testing.TB, c *Cluster, node int) *grpc.ClientConn {
 	t.Helper()
 	cc, err := grpc.NewClient(c.Server(node).Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(c.net.dial),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(rpc.MaxResponseBytes)))
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(transport.MaxResponseBytes)))
 	if err != nil {
 		t.Fatal(err)
 	}

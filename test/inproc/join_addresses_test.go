@@ -3,8 +3,8 @@ package inproc
 import (
 	"testing"
 
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
-	"github.com/spexio/spex/server"
 )
 
 // TestStaleJoinAddresses: nodes restart on other ports, and no node listens at the address in their

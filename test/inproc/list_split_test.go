@@ -11,10 +11,10 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 )
 
 // pager reads a list one page at a time.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/internal/server"
 )
 
 // recorder collects the log of nodes.

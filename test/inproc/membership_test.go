@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/memnet"
-	"github.com/spexio/spex/server"
 )
 
 // TestJoin: a fourth server joins an existing cluster. It gets a replica of the catalog without a

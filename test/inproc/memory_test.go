@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cluster/memwatch"
+	"github.com/spexio/spex/internal/node/memwatch"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard/store"
 )
 

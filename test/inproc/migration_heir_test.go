@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/backup"
 )
 
 func TestAnHeirOutlastsARestore(t *testing.T) {

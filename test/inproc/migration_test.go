@@ -7,12 +7,12 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/backup"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 func counterSpec(t *testing.T, rest string) *typesv1.Specification {

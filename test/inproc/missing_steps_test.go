@@ -15,12 +15,12 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/auth"
-	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/auth"
+	"github.com/spexio/spex/internal/auth/guard"
+	"github.com/spexio/spex/internal/server"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 )
 
 // TestWhoMarksAnInstance loses the payment of an order in each way that no shard sees, on each node, and then ships the order.

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/spexio/spex/cluster/gossip"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/memnet"
-	"github.com/spexio/spex/server"
 )
 
 // errCut is the error of a connection between nodes that are cut off from each other.

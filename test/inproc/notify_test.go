@@ -15,13 +15,13 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/verdict/tally"
+	"github.com/spexio/spex/internal/webhook"
+	"github.com/spexio/spex/internal/webhook/format"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
-	"github.com/spexio/spex/webhook"
-	"github.com/spexio/spex/webhook/format"
 )
 
 // receiver is who the nodes of a cluster notify. It answers within the process, so that it works in a bubble.

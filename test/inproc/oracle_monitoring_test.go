@@ -14,10 +14,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/sys/freeport"
 	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )
 

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
-	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )
 

@@ -17,10 +17,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )
 

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/sys/panics"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 )
 
 // trap is a context that panics once, when it is used within a function and on another goroutine than that of the call.

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 )
 
 // TestDecommissionsDoNotWaitForAStoppedNode: two nodes are decommissioned, and a node that gets one of

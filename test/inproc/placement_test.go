@@ -14,9 +14,9 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 )
 
 // quickPlacement lets the planner move replicas as fast as the machine can.

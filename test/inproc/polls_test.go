@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/verdict/settle"
+	"github.com/spexio/spex/internal/report/settle"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -11,8 +11,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/drill"
 )
 
 func TestDrillLeavesNothing(t *testing.T) { inBubble(t, testDrillLeavesNothing) }

@@ -16,10 +16,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cluster/diskspace"
+	"github.com/spexio/spex/internal/node/diskspace"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard/store"
 )
 

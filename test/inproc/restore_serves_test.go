@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/auth"
-	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/auth"
+	"github.com/spexio/spex/internal/backup"
+	"github.com/spexio/spex/internal/server"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 )
 
 // aroundEnd is a cluster that calls before and after around the last step of a restore. Both may be nil.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/backup"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/tally"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/verdict/tally"
 )
 
 // Findings reach the receiver and the metrics, and an erasure takes their values out of the note of the sender.

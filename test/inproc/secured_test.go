@@ -10,12 +10,12 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/drillkit"
+	"github.com/spexio/spex/internal/auth/guard"
+	"github.com/spexio/spex/internal/drill/drillkit"
+	"github.com/spexio/spex/internal/server"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
-	"github.com/spexio/spex/transport/rpc"
+	"github.com/spexio/spex/transport"
 )
 
 // secured is a cluster with TLS and tokens, as in production.
@@ -126,7 +126,7 @@ func testValidTokenAtTheFirstNodeThatStarts(t *testing.T) {
 	c.Heal()
 	c.Launch(0)
 	Eventually(t, "the node to open", func() bool { return c.Server(0).Node() != nil })
-	if code, took := c.listWith(0, late.Service); code != codes.Unavailable || took < rpc.DefaultSlowRequest {
+	if code, took := c.listWith(0, late.Service); code != codes.Unavailable || took < transport.DefaultSlowRequest {
 		t.Errorf("the node that is alone: %v after %s, want a slow Unavailable", code, took)
 	}
 	c.Launch(1)

@@ -11,14 +11,14 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/verdict/settle"
-	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/internal/backup"
+	"github.com/spexio/spex/internal/report/settle"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/server"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 )
 
 const parcelSpec = `name: parcel

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
-	"github.com/spexio/spex/server"
 )
 
 // nodeNames is the DNS of three nodes that advertise names to their peers. An open connection stays where it is when a name changes.

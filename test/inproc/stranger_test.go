@@ -15,10 +15,10 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/spexio/spex/cluster/gossip"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/wire/certs"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
-	"github.com/spexio/spex/server"
 )
 
 // TestStrangers: whoever speaks the protocols between nodes, and has no certificate of a node or no key

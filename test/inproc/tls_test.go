@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/wire/certs"
-	"github.com/spexio/spex/server"
 )
 
 // secrets are the files of a cluster with TLS, in one directory that all nodes share.

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/auth"
-	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/auth"
+	"github.com/spexio/spex/internal/auth/guard"
+	"github.com/spexio/spex/internal/server"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 )
 
 // twoTeams starts a node with tokens and the specifications cart and loan. It returns clients of an admin, and of a writer of each.

@@ -10,9 +10,9 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/server/tracing"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
-	"github.com/spexio/spex/server/tracing"
 )
 
 // TestForwardedWriteIsOneTrace: a step that one node passes to another is one trace, with the way between them, the log

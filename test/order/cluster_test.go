@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/backup"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/test/inproc"

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/backup"
 	"github.com/spexio/spex/internal/testkit/bare"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/ring"

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/reference"
-	"github.com/spexio/spex/spec"
 )
 
 // This file is the generator for the reference. It only makes evidence: what that evidence proves is for the reference to say.

@@ -10,16 +10,16 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/spec/rollout"
 	"github.com/spexio/spex/internal/testkit/reference"
 	"github.com/spexio/spex/internal/verdict/missingstep"
-	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // This file tells a life to real shards, and puts what they say into the words of the reference.

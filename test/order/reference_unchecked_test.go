@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/testkit/reference"
 	"github.com/spexio/spex/internal/verdict/missingstep"

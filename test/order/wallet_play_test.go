@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"

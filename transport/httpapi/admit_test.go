@@ -7,13 +7,13 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/spexio/spex/auth/guard"
+	"github.com/spexio/spex/internal/auth/guard"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/allocated"
 	"github.com/spexio/spex/internal/wire/direct"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
-	"github.com/spexio/spex/transport/rpc"
 )
 
 // methodAuth is headerAuth, and tells for which method it was asked last.
@@ -29,7 +29,7 @@ func (a methodAuth) Identify(ctx context.Context, method string) (*guard.Caller,
 
 func startGuarded(t *testing.T) (*harness, *fake) {
 	f := newFake()
-	h := startInMemory(t, f, rpc.APIOptions{Authenticator: methodAuth{fake: f}, InProcess: &direct.Conn{}}, httpapi.Config{})
+	h := startInMemory(t, f, transport.APIOptions{Authenticator: methodAuth{fake: f}, InProcess: &direct.Conn{}}, httpapi.Config{})
 	h.do("POST", "/v1/namespaces/default/specifications", "#") // the first large request reads the description of the API
 	return h, f
 }
@@ -112,7 +112,7 @@ func TestARequestThatIsTooLargeForGRPCAsksForNoRetry(t *testing.T) {
 
 func testARequestThatIsTooLargeForGRPCAsksForNoRetry(t *testing.T) {
 	h, _ := startGuarded(t)
-	body := `{"action":"` + strings.Repeat("x", rpc.MaxRequestBytes) + `"}`
+	body := `{"action":"` + strings.Repeat("x", transport.MaxRequestBytes) + `"}`
 	a := h.do("POST", "/v1/namespaces/default/instances/x/transitions", body, "Authorization", "Bearer ann")
 	if st := a.refused(t); a.status != http.StatusRequestEntityTooLarge || a.header.Get("Retry-After") != "" || st.Details[0].Reason != "REASON_LIMIT_EXCEEDED" {
 		t.Errorf("status %d, %v, %s", a.status, a.header, a.body)

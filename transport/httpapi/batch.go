@@ -16,12 +16,12 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/batch"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/requestjson"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // transitionBatch differs from the generated handler in that a step which cannot be decoded fails like any other bad step.

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
-	"github.com/spexio/spex/transport/rpc"
 )
 
 func (h *harness) batch(t *testing.T, steps ...string) []*spexv1.TransitionResult {
@@ -23,7 +23,7 @@ func (h *harness) batch(t *testing.T, steps ...string) []*spexv1.TransitionResul
 }
 
 func TestBadStepOfABatchFailsAlone(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	for bad, says := range map[string]string{
 		`"state": "paid"`:                     `did you mean "to_state"?`,
 		`"sender": {"action": "pay"}`:         "another part of the request",
@@ -48,7 +48,7 @@ func TestBadStepOfABatchFailsAlone(t *testing.T) {
 }
 
 func TestNumericIDIsItsText(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	const id = "12345678901234567890123"
 	for path, body := range map[string]string{
 		"/v1/transitions:batch":            `{"transitions": [{"id": ` + id + `, "action": "pay"}]}`,
@@ -62,7 +62,7 @@ func TestNumericIDIsItsText(t *testing.T) {
 }
 
 func TestMalformedBatchFailsWhole(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	for body, says := range map[string]string{
 		`{"transitions": [{"id": []}], "dry_run": true}`:     "dry_run",
 		`{"transitions": [{}], "transitions": []}`:           "duplicate",

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/wire/inflight"
+	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
-	"github.com/spexio/spex/transport/rpc"
 )
 
 func TestLargeBodiesShareABudget(t *testing.T) {
@@ -31,7 +31,7 @@ func TestLargeBodiesShareABudget(t *testing.T) {
 			t.Run(c.name+" of "+length+" length", func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					budget := inflight.New(memory)
-					h := startInMemory(t, newFake(), rpc.APIOptions{}, httpapi.Config{Budget: budget})
+					h := startInMemory(t, newFake(), transport.APIOptions{}, httpapi.Config{Budget: budget})
 					post := func(text string) int {
 						var body io.Reader = strings.NewReader(text)
 						if length == "unknown" {
@@ -76,7 +76,7 @@ func TestLargeBodiesShareABudget(t *testing.T) {
 func TestALineThatStopsArrivingLosesItsRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		budget := inflight.New(inflight.Share * inflight.Medium)
-		h := startInMemory(t, newFake(), rpc.APIOptions{}, httpapi.Config{Budget: budget})
+		h := startInMemory(t, newFake(), transport.APIOptions{}, httpapi.Config{Budget: budget})
 		conn, err := h.dial()
 		if err != nil {
 			t.Fatal(err)

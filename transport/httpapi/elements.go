@@ -3,10 +3,10 @@ package httpapi
 import (
 	"net/http"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // elementCounter counts the elements of JSON that arrives in pieces, so that a request with too many is never decoded.

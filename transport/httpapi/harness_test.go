@@ -18,20 +18,20 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/spexio/spex/auth/guard"
+	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/testkit/memnet"
 	"github.com/spexio/spex/internal/wire/callctx"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
-	"github.com/spexio/spex/transport/rpc"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // fake answers a few calls, and panics at the others.
 type fake struct {
-	rpc.Backend
+	transport.Backend
 
 	mu sync.Mutex
 	// Guarded by mu.
@@ -174,7 +174,7 @@ type harness struct {
 	t         *testing.T
 	url       string
 	dial      func() (net.Conn, error)
-	lifecycle *rpc.Lifecycle
+	lifecycle *transport.Lifecycle
 	server    *httpapi.Server
 	client    *http.Client
 	stop      func()
@@ -182,7 +182,7 @@ type harness struct {
 
 // start serves on loopback, where each request has a time limit on the real clock. A test whose requests compute much needs
 // startInMemory: on a busy machine, half a second of work can exceed that limit.
-func start(t *testing.T, backend rpc.Backend, opts rpc.APIOptions, cfg httpapi.Config) *harness {
+func start(t *testing.T, backend transport.Backend, opts transport.APIOptions, cfg httpapi.Config) *harness {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -192,30 +192,30 @@ func start(t *testing.T, backend rpc.Backend, opts rpc.APIOptions, cfg httpapi.C
 }
 
 // startInMemory is start for a synctest bubble. A connection holds 4 KiB that its peer has not read.
-func startInMemory(t *testing.T, backend rpc.Backend, opts rpc.APIOptions, cfg httpapi.Config) *harness {
+func startInMemory(t *testing.T, backend transport.Backend, opts transport.APIOptions, cfg httpapi.Config) *harness {
 	t.Helper()
 	l := memnet.NewPipes(4 << 10)
 	dial := func() (net.Conn, error) { return l.Dial(t.Context()) }
 	return startOn(t, l, "http://localhost", dial, backend, opts, cfg)
 }
 
-func startOn(t *testing.T, l net.Listener, url string, dial func() (net.Conn, error), backend rpc.Backend, opts rpc.APIOptions, cfg httpapi.Config) *harness {
+func startOn(t *testing.T, l net.Listener, url string, dial func() (net.Conn, error), backend transport.Backend, opts transport.APIOptions, cfg httpapi.Config) *harness {
 	t.Helper()
-	h := &harness{t: t, url: url, dial: dial, lifecycle: rpc.NewLifecycle()}
+	h := &harness{t: t, url: url, dial: dial, lifecycle: transport.NewLifecycle()}
 	h.lifecycle.SetServing(true)
 	opts.Lifecycle = h.lifecycle
-	g := rpc.NewAPIServer(backend, opts)
+	g := transport.NewAPIServer(backend, opts)
 	inner := bufconn.Listen(1 << 20)
 	var served sync.WaitGroup
 	served.Go(func() { _ = g.Serve(inner) })
 	conn, err := grpc.NewClient("passthrough:///test",
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return inner.DialContext(ctx) }),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(rpc.MaxResponseBytes)))
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(transport.MaxResponseBytes)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.Conn, cfg.Complete = conn, rpc.StatusFromError
+	cfg.Conn, cfg.Complete = conn, transport.StatusFromError
 	if opts.InProcess != nil {
 		opts.InProcess.ClientConnInterface, cfg.Conn = conn, opts.InProcess
 	}

@@ -8,15 +8,15 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
-	"github.com/spexio/spex/transport/rpc"
 )
 
 // TestAcceptChoosesTheForm: the form with the highest weight wins, and JSON wins a tie.
 func TestAcceptChoosesTheForm(t *testing.T) { synctest.Test(t, testAcceptChoosesTheForm) }
 
 func testAcceptChoosesTheForm(t *testing.T) {
-	h := startInMemory(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := startInMemory(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	if a := h.do("POST", "/v1/namespaces/default/specifications", orderYAML); a.status != http.StatusOK {
 		t.Fatalf("%d %s", a.status, a.body)
 	}
@@ -44,7 +44,7 @@ func testAcceptChoosesTheForm(t *testing.T) {
 
 // TestMethods: every path that answers GET answers HEAD, and a refused method learns which ones there are.
 func TestMethods(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	for _, path := range []string{"/healthz", "/openapi.json", "/openapi3.json", "/v1/namespaces/default/instances/a%2Fb:c", "/v1/reports:watch", "/v1/namespaces/default/reports:watch"} {
 		if a := h.do("HEAD", path, ""); a.status != http.StatusOK || len(a.body) > 0 || a.header.Get("Content-Type") == "" {
 			t.Errorf("HEAD %s: %d %v %s", path, a.status, a.header, a.body)
@@ -65,7 +65,7 @@ func TestMethods(t *testing.T) {
 
 // TestProxiesPassStreamsOn: nginx must not hold back the answers of a stream.
 func TestProxiesPassStreamsOn(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	if a := h.do("POST", "/v1/transitions:stream", `{"id":"x","action":"pay","to_state":"paid"}`+"\n"); a.header.Get("X-Accel-Buffering") != "no" || a.status != http.StatusOK {
 		t.Errorf("a stream of steps: %d %v %s", a.status, a.header, a.body)
 	}
@@ -77,7 +77,7 @@ func TestProxiesPassStreamsOn(t *testing.T) {
 // TestErrorsAreWholeOverHTTP: the limit of gRPC's headers does not cut the body of an error.
 func TestErrorsAreWholeOverHTTP(t *testing.T) {
 	f := newFake()
-	h := start(t, f, rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, f, transport.APIOptions{}, httpapi.Config{})
 	long := strings.Repeat("because ", 3000)
 	f.set(func() { f.fail = fsm.Errorf(typesv1.Reason_REASON_MODEL_NOT_EQUIVALENT, "%s", long) })
 	if st := h.do("GET", "/v1/namespaces/default/instances/x", "").refused(t); st.Message != long {
@@ -90,7 +90,7 @@ func TestErrorsAreWholeOverHTTP(t *testing.T) {
 func TestUnknownOutcomeOverHTTP(t *testing.T) {
 	f := newFake()
 	f.fail = &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: "the leader is gone"}
-	h := start(t, f, rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, f, transport.APIOptions{}, httpapi.Config{})
 	for body, want := range map[string]int{`{"id":"x","spec":"order"}`: http.StatusConflict, `{"id":"x","spec":"order","request_id":"payment-1"}`: http.StatusServiceUnavailable} {
 		if a := h.do("POST", "/v1/namespaces/default/instances", body); a.status != want {
 			t.Errorf("%s: %d %s, want %d", body, a.status, a.body, want)

@@ -16,15 +16,15 @@ import (
 	"github.com/spexio/spex/fsm"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
-	"github.com/spexio/spex/transport/rpc"
 )
 
 // TestNamesInPathsArriveAsTheyAre: the node receives every character of an identifier in the path,
 // decoded exactly once.
 func TestNamesInPathsArriveAsTheyAre(t *testing.T) {
 	f := newFake()
-	h := start(t, f, rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, f, transport.APIOptions{}, httpapi.Config{})
 	for path, want := range map[string]string{
 		"plain":           "plain",
 		"a%2Fb":           "a/b",
@@ -56,7 +56,7 @@ func TestNamesInPathsArriveAsTheyAre(t *testing.T) {
 
 // TestAnswersHaveEveryField: answers use the names of the schema, and have empty fields too.
 func TestAnswersHaveEveryField(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	a := h.do("POST", "/v1/namespaces/default/instances", `{"id": "x", "spec": "order", "meta": {"k": "v"}}`)
 	if a.status != http.StatusOK || a.header.Get("Content-Type") != "application/json" {
 		t.Fatalf("%d %v %s", a.status, a.header, a.body)
@@ -81,7 +81,7 @@ func TestReasonsHaveTheirStatus(t *testing.T) {
 		codes.Unauthenticated: 401, codes.PermissionDenied: 403,
 	}
 	f := newFake()
-	h := start(t, f, rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, f, transport.APIOptions{}, httpapi.Config{})
 	for n, name := range typesv1.Reason_name {
 		if n == 0 {
 			continue
@@ -91,7 +91,7 @@ func TestReasonsHaveTheirStatus(t *testing.T) {
 		})
 		a := h.do("GET", "/v1/namespaces/default/instances/x", "")
 		st := a.refused(t)
-		code := rpc.CodeOf(typesv1.Reason(n))
+		code := transport.CodeOf(typesv1.Reason(n))
 		want, ok := httpOf[code]
 		if !ok {
 			t.Errorf("%s: no status for %v in this table", name, code)
@@ -105,7 +105,7 @@ func TestReasonsHaveTheirStatus(t *testing.T) {
 
 // TestRefusalsOfThisPackage: errors of requests that never reach gRPC have the same form.
 func TestRefusalsOfThisPackage(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{MaxBody: 1000, MaxUpload: 5000})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{MaxBody: 1000, MaxUpload: 5000})
 	big := fmt.Sprintf(`{"id": %q}`, strings.Repeat("x", 2000))
 	for _, tc := range []struct {
 		name, method, path, body string
@@ -163,7 +163,7 @@ func TestCallersAreThoseOfGRPC(t *testing.T) { synctest.Test(t, testCallersAreTh
 
 func testCallersAreThoseOfGRPC(t *testing.T) {
 	f := newFake()
-	h := startInMemory(t, f, rpc.APIOptions{Authenticator: headerAuth{}}, httpapi.Config{})
+	h := startInMemory(t, f, transport.APIOptions{Authenticator: headerAuth{}}, httpapi.Config{})
 	const path = "/v1/namespaces/default/instances/x"
 	a := h.do("GET", path, "")
 	if st := a.refused(t); a.status != http.StatusUnauthorized || st.Code != int(codes.Unauthenticated) || a.header.Get("WWW-Authenticate") == "" {
@@ -198,7 +198,7 @@ func TestSpecificationsGoBothWays(t *testing.T) { synctest.Test(t, testSpecifica
 
 func testSpecificationsGoBothWays(t *testing.T) {
 	f := newFake()
-	h := startInMemory(t, f, rpc.APIOptions{}, httpapi.Config{})
+	h := startInMemory(t, f, transport.APIOptions{}, httpapi.Config{})
 	const path = "/v1/namespaces/default/specifications"
 	for _, body := range []string{orderYAML, `{"name": "order", "transitions": [{"from": "new", "action": "pay", "to": "paid"}], "prune_timeout": "1h"}`} {
 		f.set(func() { f.spec = nil })
@@ -240,7 +240,7 @@ func testSpecificationsGoBothWays(t *testing.T) {
 func TestModelsComeInOnePiece(t *testing.T) { synctest.Test(t, testModelsComeInOnePiece) }
 
 func testModelsComeInOnePiece(t *testing.T) {
-	h := startInMemory(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := startInMemory(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	a := h.do("GET", "/v1/namespaces/default/models/order?spec_version=2", "")
 	var m struct {
 		Info        struct{ Spec, Mode string }
@@ -260,7 +260,7 @@ func testModelsComeInOnePiece(t *testing.T) {
 
 // TestProbes: a node can be alive and not ready.
 func TestProbes(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	for _, tc := range []struct {
 		serving bool
 		ready   int
@@ -283,7 +283,7 @@ func TestNumbersAndBooleansKeepTheirText(t *testing.T) {
 	const fields = `{"gone": null, "a": 12345678901234567890.10, "b":-1E+2,"c": true, "data": "x\"}", "z": null }`
 	want := map[string]string{"a": "12345678901234567890.10", "b": "-1E+2", "c": "true", "data": `x"}`}
 	backend := newFake()
-	h := start(t, backend, rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, backend, transport.APIOptions{}, httpapi.Config{})
 	for path, body := range map[string]string{
 		"/v1/namespaces/default/instances":               `{"id": "x", "spec": "order", "meta": FIELDS}`,
 		"/v1/namespaces/default/instances/x/transitions": `{"action": "pay", "data": FIELDS, "expected_seq": 2}`,

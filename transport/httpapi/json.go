@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/spexio/spex/auth/guard"
+	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/protocol"

@@ -13,10 +13,10 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/internal/spec"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
-	"github.com/spexio/spex/transport/rpc"
 )
 
 // TestRequestsUnderWayAreBounded: a request over the limit is refused at once, and probes still
@@ -25,7 +25,7 @@ func TestRequestsUnderWayAreBounded(t *testing.T) { synctest.Test(t, testRequest
 
 func testRequestsUnderWayAreBounded(t *testing.T) {
 	f := newFake()
-	h := startInMemory(t, f, rpc.APIOptions{}, httpapi.Config{MaxRequests: 2})
+	h := startInMemory(t, f, transport.APIOptions{}, httpapi.Config{MaxRequests: 2})
 	f.set(func() { f.block = true })
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -62,7 +62,7 @@ func TestPeersThatDoNotReadAreCutOff(t *testing.T) { synctest.Test(t, testPeersT
 
 func testPeersThatDoNotReadAreCutOff(t *testing.T) {
 	f := newFake()
-	h := startInMemory(t, f, rpc.APIOptions{}, httpapi.Config{WriteTimeout: 100 * time.Millisecond})
+	h := startInMemory(t, f, transport.APIOptions{}, httpapi.Config{WriteTimeout: 100 * time.Millisecond})
 	c, err := h.dial()
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +86,7 @@ func testPeersThatDoNotReadAreCutOff(t *testing.T) {
 // TestAnyNameFitsInAPath: what is a valid identifier can be written in a path.
 func TestAnyNameFitsInAPath(t *testing.T) {
 	f := newFake()
-	h := start(t, f, rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, f, transport.APIOptions{}, httpapi.Config{})
 	rapid.Check(t, func(rt *rapid.T) {
 		id := rapid.OneOf(rapid.String(), rapid.StringOf(rapid.SampledFrom([]rune("a/:%.?#+ 2F&=")))).Filter(func(s string) bool {
 			return spec.CheckIdentifier("id", s) == nil

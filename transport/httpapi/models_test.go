@@ -12,8 +12,8 @@ import (
 	"github.com/spexio/spex/fsm"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
-	"github.com/spexio/spex/transport/rpc"
 )
 
 // modelFake is a fake with one model.
@@ -58,7 +58,7 @@ func TestImportsSealAsTheCommandDoes(t *testing.T) {
 	const closed = "Specification: order\nLearning mode: false\n\nnil --[__initialisation__]-> new\nnew --[pay]-> paid \n"
 	const learning, sealed = typesv1.ModelMode_MODEL_MODE_LEARNING, typesv1.ModelMode_MODEL_MODE_SEALED
 	f := &modelFake{fake: newFake()}
-	h := start(t, f, rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, f, transport.APIOptions{}, httpapi.Config{})
 	for _, tc := range []struct {
 		name, contentType, body string
 		before                  typesv1.ModelMode
@@ -117,7 +117,7 @@ func TestImportsSealAsTheCommandDoes(t *testing.T) {
 // TestModelsThatAreNoFile: the error names what the text form cannot express, and JSON has it.
 func TestModelsThatAreNoFile(t *testing.T) {
 	f := &modelFake{fake: newFake(), mode: typesv1.ModelMode_MODEL_MODE_SEALED, transitions: []*typesv1.Transition{{From: "a", Action: "go", To: "b --[go]-> c"}}}
-	h := start(t, f, rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, f, transport.APIOptions{}, httpapi.Config{})
 	a := h.do("GET", "/v1/namespaces/default/models/order", "", "Accept", "text/plain")
 	if st := a.refused(t); a.status != http.StatusNotAcceptable || !strings.Contains(st.Message, "rename the state or action; or accept application/json") {
 		t.Errorf("%d %s", a.status, a.body)
@@ -139,7 +139,7 @@ func TestModelsThatAreNotWhole(t *testing.T) {
 		{typesv1.ModelMode_MODEL_MODE_ABSENT, nil, http.StatusNotFound, "has no model yet"},
 		{typesv1.ModelMode_MODEL_MODE_LEARNING, []*spexv1.ShardFailure{{Shard: 3}}, http.StatusServiceUnavailable, "shard 3 did not send"},
 	} {
-		h := start(t, &modelFake{fake: newFake(), mode: tt.mode, failures: tt.failures}, rpc.APIOptions{}, httpapi.Config{})
+		h := start(t, &modelFake{fake: newFake(), mode: tt.mode, failures: tt.failures}, transport.APIOptions{}, httpapi.Config{})
 		a := h.do("GET", "/v1/namespaces/default/models/order", "", "Accept", "text/plain")
 		if st := a.refused(t); a.status != tt.status || !strings.Contains(st.Message, tt.want) {
 			t.Errorf("%d %s", a.status, a.body)

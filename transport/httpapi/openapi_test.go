@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
-	"github.com/spexio/spex/transport/rpc"
 )
 
 // openAPI reads the description.
@@ -29,7 +29,7 @@ func openAPI(t *testing.T, h *harness) map[string]any {
 
 // TestDescriptionHasEveryCall: every call has a path, or is listed here with the reason why not.
 func TestDescriptionHasEveryCall(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	doc := openAPI(t, h)
 	found := map[string]bool{}
 	for path, methods := range doc["paths"].(map[string]any) {
@@ -72,7 +72,7 @@ func hasParameter(operation map[string]any, name string) bool {
 
 // TestDescriptionRefersToWhatItHas: a reference in the handwritten part may become stale.
 func TestDescriptionRefersToWhatItHas(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	doc := openAPI(t, h)
 	definitions := doc["definitions"].(map[string]any)
 	refs := 0
@@ -134,7 +134,7 @@ func TestBothVersionsDescribeTheSame(t *testing.T) {
 			SecuritySchemes map[string]struct{ Type, Scheme string }
 		}
 	}
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	for path, doc := range map[string]any{"/openapi.json": &v2, "/openapi3.json": &v3} {
 		a := h.do("GET", path, "")
 		if err := json.Unmarshal(a.body, doc); err != nil || a.header.Get("Content-Type") != "application/json" {
@@ -159,7 +159,7 @@ func TestNullsAreDescribed(t *testing.T) {
 			}
 		}
 	}
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	if err := json.Unmarshal(h.do("GET", "/openapi3.json", "").body, &doc); err != nil {
 		t.Fatal(err)
 	}

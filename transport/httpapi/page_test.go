@@ -20,8 +20,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/spexio/spex/cluster/gossip"
+	"github.com/spexio/spex/internal/server"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )
 

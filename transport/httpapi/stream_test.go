@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
-	"github.com/spexio/spex/transport/rpc"
 )
 
 const streamPath = "/v1/transitions:stream"
@@ -47,7 +47,7 @@ func step(n int) string {
 func TestStreamAnswersEveryLine(t *testing.T) { synctest.Test(t, testStreamAnswersEveryLine) }
 
 func testStreamAnswersEveryLine(t *testing.T) {
-	h := startInMemory(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := startInMemory(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	var body strings.Builder
 	const n = 1500
 	for i := range n {
@@ -78,7 +78,7 @@ func testStreamAnswersEveryLine(t *testing.T) {
 func TestStreamAnswersWhileItReads(t *testing.T) { synctest.Test(t, testStreamAnswersWhileItReads) }
 
 func testStreamAnswersWhileItReads(t *testing.T) {
-	h := startInMemory(t, newFake(), rpc.APIOptions{}, httpapi.Config{BodyTimeout: 50 * time.Millisecond})
+	h := startInMemory(t, newFake(), transport.APIOptions{}, httpapi.Config{BodyTimeout: 50 * time.Millisecond})
 	r, w := io.Pipe()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
@@ -113,7 +113,7 @@ func testStreamAnswersWhileItReads(t *testing.T) {
 }
 
 func TestStreamNamesTheLineThatItCannotRead(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	for name, tc := range map[string]struct{ line, says string }{
 		"no JSON":  {`{"id": `, "line 3"},
 		"misspelt": {`{"identifier": "x"}`, `"identifier"`},
@@ -139,7 +139,7 @@ func TestStreamNamesTheLineThatItCannotRead(t *testing.T) {
 // TestStreamsThatBreakOffLeaveNothingBehind: lines that a stream leaves unread do not disturb later
 // requests of the same client.
 func TestStreamsThatBreakOffLeaveNothingBehind(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	for i := range 100 {
 		a := h.do("POST", streamPath, step(0)+"\n?\n"+strings.Repeat(step(1)+"\n", i*20))
 		got := lines(t, a.body)
@@ -155,7 +155,7 @@ func TestStreamsThatBreakOffLeaveNothingBehind(t *testing.T) {
 // TestDrainEndsStreams: a client that neither sends nor closes gets an error, and does not keep the
 // server from stopping.
 func TestDrainEndsStreams(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	r, w := io.Pipe()
 	defer w.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -193,7 +193,7 @@ func TestCloseLetsRequestsFinishAndCutsOffTheRest(t *testing.T) {
 
 func testCloseLetsRequestsFinishAndCutsOffTheRest(t *testing.T) {
 	f := newFake()
-	h := startInMemory(t, f, rpc.APIOptions{}, httpapi.Config{})
+	h := startInMemory(t, f, transport.APIOptions{}, httpapi.Config{})
 	f.set(func() { f.block = true })
 	done := make(chan error, 1)
 	go func() {
@@ -227,7 +227,7 @@ func TestCallerThatGoesAwayEndsItsCall(t *testing.T) {
 
 func testCallerThatGoesAwayEndsItsCall(t *testing.T) {
 	f := newFake()
-	h := startInMemory(t, f, rpc.APIOptions{}, httpapi.Config{})
+	h := startInMemory(t, f, transport.APIOptions{}, httpapi.Config{})
 	f.set(func() { f.block = true })
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -251,7 +251,7 @@ func testCallerThatGoesAwayEndsItsCall(t *testing.T) {
 
 // TestSlowPeersAreCutOff: the server does not wait forever for a body.
 func TestSlowPeersAreCutOff(t *testing.T) {
-	h := start(t, newFake(), rpc.APIOptions{}, httpapi.Config{BodyTimeout: 100 * time.Millisecond})
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{BodyTimeout: 100 * time.Millisecond})
 	c, err := h.dial()
 	if err != nil {
 		t.Fatal(err)
@@ -279,7 +279,7 @@ func TestACallOutlastsItsBody(t *testing.T) { synctest.Test(t, testACallOutlasts
 
 func testACallOutlastsItsBody(t *testing.T) {
 	f := newFake()
-	h := startInMemory(t, f, rpc.APIOptions{DefaultTimeout: 400 * time.Millisecond}, httpapi.Config{BodyTimeout: 100 * time.Millisecond})
+	h := startInMemory(t, f, transport.APIOptions{DefaultTimeout: 400 * time.Millisecond}, httpapi.Config{BodyTimeout: 100 * time.Millisecond})
 	f.set(func() { f.block = true })
 	if a := h.do("POST", "/v1/namespaces/default/instances", `{"id": "x", "spec": "s"}`); a.status != http.StatusGatewayTimeout {
 		t.Errorf("got %d %s, want the call's own deadline", a.status, a.body)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/cluster/internal/backoff"
+	"github.com/spexio/spex/internal/node/backoff"
 	"github.com/spexio/spex/internal/sys/signal"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

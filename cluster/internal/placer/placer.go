@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"

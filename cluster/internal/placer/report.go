@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/cluster/plan"
+	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/fsm"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )

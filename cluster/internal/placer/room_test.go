@@ -3,8 +3,8 @@ package placer
 import (
 	"testing"
 
+	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/cluster/plan"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/filesys"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"

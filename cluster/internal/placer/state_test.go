@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/cluster/plan"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

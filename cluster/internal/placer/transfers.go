@@ -3,8 +3,8 @@ package placer
 import (
 	"time"
 
-	"github.com/spexio/spex/cluster/internal/backoff"
-	"github.com/spexio/spex/cluster/plan"
+	"github.com/spexio/spex/cluster/internal/plan"
+	"github.com/spexio/spex/internal/node/backoff"
 )
 
 // transfers judges the transfers of leadership by who leads afterwards. The old leader's response proves nothing: it

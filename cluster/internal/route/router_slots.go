@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/panics"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

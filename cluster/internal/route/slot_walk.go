@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/api"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/ring"
 )

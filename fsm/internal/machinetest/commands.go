@@ -7,10 +7,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/auth"
-	"github.com/spexio/spex/fsm/internal/machine"
-	"github.com/spexio/spex/fsm/stage"
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/fsm/internal/stage"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/auth"
+	"github.com/spexio/spex/internal/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

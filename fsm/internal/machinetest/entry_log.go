@@ -8,9 +8,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm/internal/machine"
-	"github.com/spexio/spex/fsm/refusal"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

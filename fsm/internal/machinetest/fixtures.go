@@ -7,8 +7,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/spexio/spex/fsm/internal/machine"
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/ring"

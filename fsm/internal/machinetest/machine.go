@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm/internal/machine"
-	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/storage/snapshot"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

@@ -8,10 +8,10 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/spec"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Args are the words of a line of a scenario: a name, its object, and key=value pairs. The methods fail the test if a word is malformed.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/judge"
 )
 
 // This file keeps the cache of records within its memory budget. Records stay open while the budget allows it, so that an instance is not

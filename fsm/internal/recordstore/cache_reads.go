@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
 

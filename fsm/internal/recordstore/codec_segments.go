@@ -6,11 +6,11 @@ import (
 
 	xxhash "github.com/cespare/xxhash/v2"
 
-	"github.com/spexio/spex/fsm/chunks"
-	"github.com/spexio/spex/fsm/internal/judge"
-	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/chunks"
+	"github.com/spexio/spex/fsm/internal/requests"
 	"github.com/spexio/spex/fsm/internal/segments"
-	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 )
 
 // A long record is packed as a head and segments. The head is a packed record with only the newest steps and requests, and with a directory

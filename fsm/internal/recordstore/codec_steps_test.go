@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/internal/verdict/provenance"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	xxhash "github.com/cespare/xxhash/v2"
 
-	"github.com/spexio/spex/fsm/internal/judge"
-	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/ledger"
 )

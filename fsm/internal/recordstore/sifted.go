@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/sieve"
 )

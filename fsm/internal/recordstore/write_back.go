@@ -7,10 +7,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/impact"
-	"github.com/spexio/spex/ring/slot"
+	"github.com/spexio/spex/internal/wire/slot"
 )
 
 // WriteBack takes the records that were changed at one point in time to the store, in one atomic batch with their index keys, their

@@ -3,7 +3,7 @@ package segments
 import (
 	"maps"
 
-	"github.com/spexio/spex/fsm/chunks"
+	"github.com/spexio/spex/fsm/internal/chunks"
 )
 
 // Extent says which segments a list has, as a range of numbers, so that a list needs no directory however long it is. It is zero for a list

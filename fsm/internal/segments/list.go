@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spexio/spex/fsm/chunks"
+	"github.com/spexio/spex/fsm/internal/chunks"
 )
 
 // List is a list that grows at the end and shrinks at the front, and whose older elements may lie in stored segments. The segments come

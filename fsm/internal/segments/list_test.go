@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/spexio/spex/fsm/chunks"
+	"github.com/spexio/spex/fsm/internal/chunks"
 )
 
 func elementsOf(l List[int]) (all []int) {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/seed"
-	"github.com/spexio/spex/spec"
 )
 
 const shop = `

@@ -11,8 +11,8 @@ import (
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/rows"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // partBytes bounds a part of a past.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/jsonrecords"
 	"github.com/spexio/spex/internal/wire/protocol"
-	"github.com/spexio/spex/spec"
 )
 
 // An Edit is what has happened to a row of a step with once. It is a sentence that takes the table and the place of the step.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/jsonrecords"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // A Fact is a step that is about a row as it is, and not about a change of it. So it can be told from the existing rows too.

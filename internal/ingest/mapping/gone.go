@@ -9,9 +9,9 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // readsChange finds the conditions that may hold for the change of a row, and not for the row itself.

@@ -3,7 +3,7 @@ package mapping
 import (
 	"testing"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 func TestRowsThatARuleCountsAndNoStepSends(t *testing.T) {

@@ -6,10 +6,10 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/jsonrecords"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // A record that is bad, or has an unknown value, would be held against the next correct step of its instance. So each step that the

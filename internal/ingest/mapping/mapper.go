@@ -13,10 +13,10 @@ import (
 	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/jsonrecords"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // A Mapper applies a mapping to the records of one run, and keeps track of the parts that found

@@ -14,9 +14,9 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/quantity"
 	"github.com/spexio/spex/internal/text/textin"
-	"github.com/spexio/spex/spec"
 )
 
 // MaxBytes bounds a mapping file.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/jsonrecords"
-	"github.com/spexio/spex/spec"
 )
 
 const valid = `name: jobs

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/leftout"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 func tripsMapper(t *testing.T) *Mapper {

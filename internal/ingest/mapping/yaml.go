@@ -11,8 +11,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/wording"
-	"github.com/spexio/spex/spec"
 )
 
 // parser reads the nodes of one file.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/spexio/spex/internal/verdict/settle"
+	"github.com/spexio/spex/internal/report/settle"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

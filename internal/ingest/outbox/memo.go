@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 const (

@@ -17,12 +17,12 @@ import (
 	"github.com/tidwall/gjson"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/fields"
 	"github.com/spexio/spex/internal/wire/requestjson"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // A page has usualStep characters of each step. A longer step is read alone, and one with more than maxStep bytes is kept aside.

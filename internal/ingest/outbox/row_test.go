@@ -9,8 +9,8 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/internal/node/accounts"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/wire/lost"
 )
 

@@ -8,8 +8,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/spec"
 )
 
 // maxValueBytes bounds a value that ReadAllFields keeps. So the metadata of a case is within its limits.

@@ -6,7 +6,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // Discover derives a specification from the directly-follows relation of cases. A case

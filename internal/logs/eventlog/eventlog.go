@@ -21,10 +21,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/quantity"
 	"github.com/spexio/spex/internal/text/textin"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/spec"
 )
 
 // Event is one event of a case.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // checkLog reads a log and checks that the cases and errors are as Case and Error document.

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/long"
-	"github.com/spexio/spex/spec"
 )
 
 // realLog opens a log in dir/logs.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/jsonrecords"
-	"github.com/spexio/spex/spec"
 )
 
 // add adds one record to its case, or counts why it is passed over.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // markedPairs are the words that tell the column of the old state from that of the new one. With barePairs, the new one has none.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/logs/xmlscan"
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/spexio/spex/lts/draw"
+	"github.com/spexio/spex/internal/lts/draw"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // The actions of these specifications are called like their targets, as in a diagram without labels.

@@ -14,8 +14,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/sheettext"
-	"github.com/spexio/spex/spec"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

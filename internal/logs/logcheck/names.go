@@ -5,10 +5,10 @@ import (
 	"sync"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // names is what a specification says about the names in a log. It helps to read and to order events, and judges none.

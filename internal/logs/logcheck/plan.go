@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Plan is a case as an instance: its beginning, and requests that each store one step.

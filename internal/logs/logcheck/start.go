@@ -5,9 +5,9 @@ import (
 	"sync"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/model"
 )
 
 // start returns how a case begins. Package lookup decides what its first event shows. But a log is taken to be complete, unless that

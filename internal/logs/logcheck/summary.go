@@ -8,11 +8,11 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spexio/spex/api/graph"
 	"github.com/spexio/spex/internal/logs/graphsvg"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/node/api/graph"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/verdict/ledger"
-	"github.com/spexio/spex/internal/verdict/settle"
 )
 
 // withExamples gives an example to the entries that have findings, but whose examples were all withdrawn: after an outage, many false

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/internal/report/triage"
 )
 
 const (

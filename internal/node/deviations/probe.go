@@ -7,9 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/verdict/diagnosis"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/report/diagnosis"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/wire/detach"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"

@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
-	"github.com/spexio/spex/internal/verdict/triage"
-	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

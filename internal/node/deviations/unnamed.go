@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/verdict/ledger"
-	"github.com/spexio/spex/internal/verdict/triage"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/snapshot"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
+	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )

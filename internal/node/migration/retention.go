@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Retention says in words when a specification prunes instances, and is empty for never. Specifications that prune alike get the same

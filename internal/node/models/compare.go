@@ -3,9 +3,9 @@ package models
 import (
 	"context"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/node/api"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/failpoint"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

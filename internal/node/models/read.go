@@ -3,8 +3,8 @@ package models
 import (
 	"context"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/api"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -3,9 +3,9 @@ package models
 import (
 	"context"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/wire/callctx"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

@@ -8,13 +8,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/rollout"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/query"
+	"github.com/spexio/spex/internal/spec/rollout"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/query"
 )
 
 // CountStates counts all instances of one specification by version and state.

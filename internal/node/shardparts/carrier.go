@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/internal/storage/snapshot"
 )
 
 // The backup commands of all releases store the bytes of a state as they come, but give up at a kind of record that they do not know.

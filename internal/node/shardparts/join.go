@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/wire/slot"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	"github.com/spexio/spex/ring/slot"
 )
 
 // Read passes the snapshot of a shard to send, in pieces.

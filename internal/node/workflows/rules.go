@@ -2,7 +2,7 @@ package workflows
 
 import (
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/verdict/tally"
 )
 
 // maxRules bounds the rules with counts of their own: each one is five time series on each node.

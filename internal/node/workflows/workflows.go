@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/verdict/tally"
 	"github.com/spexio/spex/internal/wire/protocol"
 )
 

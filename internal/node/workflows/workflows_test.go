@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/verdict/tally"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -23,9 +23,9 @@ const module = "github.com/spexio/spex"
 // pure are the packages whose results depend on their arguments alone: replicas
 // of different releases must stay identical.
 var pure = []string{
-	"auth", "cluster/plan", "query", "fsm", "fsm/callers", "fsm/chunks", "fsm/decode", "fsm/notes", "fsm/refusal", "fsm/reports", "fsm/requests", "fsm/settings", "fsm/snapshot", "fsm/stage", "fsm/tally", "fsm/unknown", "fsm/versioned",
-	"model", "spec", "lts", "lts/hml", "lts/explain", "ring", "ring/slot", "internal/verdict/celduration", "internal/verdict/impact", "internal/verdict/oldids", "internal/verdict/provenance", "internal/verdict/sieve",
-	"internal/wire/codec", "internal/verdict/conformance", "internal/verdict/debt", "internal/verdict/timeline", "internal/verdict/reorder", "internal/verdict/missingstep", "internal/verdict/rounds", "internal/verdict/possible", "internal/verdict/leftout", "internal/verdict/rowsteps", "internal/verdict/deviationsum", "internal/feature", "internal/storage/kv", "internal/storage/kv/reserve", "fsm/internal/segments", "fsm/internal/machine", "fsm/internal/catalog", "fsm/internal/judge", "fsm/internal/positions", "fsm/internal/recordstore", "internal/verdict/ledger", "internal/verdict/lookup", "internal/verdict/rows", "internal/verdict/rules", "internal/storage/snaprecord", "internal/text/wording", "internal/sys/sorted", "internal/sys/bug",
+	"auth", "cluster/internal/plan", "query", "fsm", "fsm/internal/callers", "fsm/internal/chunks", "fsm/internal/decode", "internal/storage/notes", "internal/wire/refusal", "internal/verdict/reports", "fsm/internal/requests", "internal/storage/settings", "internal/storage/snapshot", "fsm/internal/stage", "internal/verdict/tally", "fsm/internal/unknown", "fsm/internal/versioned",
+	"model", "spec", "lts", "internal/lts/hml", "internal/lts/explain", "ring", "internal/wire/slot", "internal/verdict/celduration", "internal/verdict/impact", "internal/verdict/oldids", "internal/verdict/provenance", "internal/verdict/sieve",
+	"internal/wire/codec", "internal/verdict/conformance", "internal/verdict/debt", "internal/verdict/timeline", "fsm/internal/reorder", "internal/verdict/missingstep", "internal/verdict/rounds", "internal/verdict/possible", "internal/verdict/leftout", "internal/verdict/rowsteps", "internal/verdict/deviationsum", "internal/feature", "internal/storage/kv", "internal/storage/kv/reserve", "fsm/internal/segments", "fsm/machine", "fsm/catalog", "fsm/judge", "fsm/internal/positions", "fsm/internal/recordstore", "internal/verdict/ledger", "internal/verdict/lookup", "internal/verdict/rows", "internal/verdict/rules", "internal/storage/snaprecord", "internal/text/wording", "internal/sys/sorted", "internal/sys/bug",
 }
 
 // impure is what a pure package may not import itself.
@@ -45,8 +45,8 @@ var clocks = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "T
 // only lists who may import what belongs to one part of the house. A name that
 // ends in "/" stands for all below it.
 var only = map[string][]string{
-	"github.com/hashicorp/raft":           {"shard", "shard/store", "transport/rpc"},
-	"github.com/hashicorp/raft/":          {"shard", "shard/store", "transport/rpc"},
+	"github.com/hashicorp/raft":           {"shard", "shard/store", "transport"},
+	"github.com/hashicorp/raft/":          {"shard", "shard/store", "transport"},
 	"github.com/hashicorp/raft-boltdb/v2": {"shard/store"},
 	"go.etcd.io/bbolt":                    {"shard/store"},
 	"github.com/cockroachdb/pebble/v2":    {"shard/store", "client/local", "internal/storage/kv/pebblekv", "internal/ingest/rows"},
@@ -59,7 +59,7 @@ var only = map[string][]string{
 	// Clients must not inherit it.
 	"github.com/grpc-ecosystem/": {"transport/httpapi", "proto/gateway/spex/v1"},
 	"cel.dev/cel-go/":            {"query", "internal/verdict/celduration", "internal/verdict/rules/compile", "internal/ingest/expr", "cmd/spex/internal/typos"},
-	"go.opentelemetry.io/":       {"client/spexotel", "server/tracing"},
+	"go.opentelemetry.io/":       {"client/spexotel", "internal/server/tracing"},
 }
 
 type pkg struct {
@@ -258,7 +258,7 @@ func TestClientIsThin(t *testing.T) {
 		}
 		for _, path := range p.Deps {
 			to := short(path)
-			server := slices.Contains([]string{"cluster", "shard", "shard/store", "transport", "transport/rpc", "fsm", "ring"}, to)
+			server := slices.Contains([]string{"cluster", "shard", "shard/store", "transport", "transport", "fsm", "ring"}, to)
 			if server || to == "proto/spex/peer/v1" || to == "proto/spex/state/v1" || strings.HasPrefix(path, "github.com/hashicorp/") ||
 				strings.HasPrefix(path, "github.com/cockroachdb/") {
 				t.Errorf("client depends on %s", path)

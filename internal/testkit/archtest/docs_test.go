@@ -10,13 +10,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/query"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/query"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/ring"
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
-	"github.com/spexio/spex/transport/rpc"
 )
 
 // limits are the constants of docs/guarantees.md#limits.
@@ -53,8 +53,8 @@ var limits = map[string]int{
 	"fsm.MaxSpecificationVersions": fsm.MaxSpecificationVersions,
 	"fsm.MaxDeviations":            fsm.MaxDeviations,
 	"fsm.MaxFrontierPlaces":        fsm.MaxFrontierPlaces,
-	"transport.MaxWatches":         rpc.MaxWatches,
-	"transport.MaxRequestBytes":    rpc.MaxRequestBytes,
+	"transport.MaxWatches":         transport.MaxWatches,
+	"transport.MaxRequestBytes":    transport.MaxRequestBytes,
 	"httpapi.DefaultMaxBody":       httpapi.DefaultMaxBody,
 	"httpapi.DefaultMaxUpload":     httpapi.DefaultMaxUpload,
 	"httpapi.DefaultMaxRequests":   httpapi.DefaultMaxRequests,
@@ -216,10 +216,10 @@ var notInAnchor = regexp.MustCompile(`[^\w\- ]`)
 var shipped = []string{
 	`^sdk/(.*/)?README\.md$`,
 	`^sdk/.*\.(exs?|py|m?ts|json|toml)$`,
-	`^console/assets/.*\.(js|html|css|svg)$`,
+	`^internal/server/console/assets/.*\.(js|html|css|svg)$`,
 	`^transport/httpapi/[^/]*\.json$`,
 	`^fsm/testdata/.*\.(txt|yaml|json)$`,
-	`^fsm/internal/catalog/testdata/.*\.txt$`,
+	`^fsm/catalog/testdata/.*\.txt$`,
 }
 
 // untracked matches the directories that tools fill. A source archive has no git to ask.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/internal/report/triage"
 )
 
 // exportedName matches an exported constant of a group, with a value such as "close_steps".

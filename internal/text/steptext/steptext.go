@@ -1,7 +1,7 @@
 // Package steptext writes steps for people, with words in place of the reserved names of actions.
 //
 // JSON, stored data and input keep the reserved names, also inside explanations. So the words come in only where a text is shown.
-// console/assets/steptext.js does the same for the web UI, and is tested with the cases in testdata.
+// internal/server/console/assets/steptext.js does the same for the web UI, and is tested with the cases in testdata.
 package steptext
 
 import "strings"

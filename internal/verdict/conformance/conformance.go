@@ -5,7 +5,7 @@ package conformance
 import (
 	"slices"
 
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -4,8 +4,8 @@ package deviationsum
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/debt"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

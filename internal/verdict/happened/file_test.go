@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

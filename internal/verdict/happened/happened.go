@@ -8,8 +8,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/lookup"
-	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

@@ -1,9 +1,9 @@
 package impact
 
 import (
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"strconv"
 
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
 )
 
 // The names of the kinds of deviations. They are part of the ids.

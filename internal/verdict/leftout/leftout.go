@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // Key is the name of the field, in data or metadata, that lists the fields which were left out. List makes its value.

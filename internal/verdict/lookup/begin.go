@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
 )
 
 // FirstRecord is what the first record that Spex gets of an instance says: the old state, the action and the new state. Each may be empty.

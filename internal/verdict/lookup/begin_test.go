@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // remembering is a Version whose rules remember one action.

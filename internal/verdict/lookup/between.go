@@ -3,7 +3,7 @@ package lookup
 import (
 	"slices"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // ActionBetween returns the action that leads from one state to another, or "" if there is none. Of several it returns the first by name,

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/spexio/spex/model"
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 )
 
 func parsedTable(t *testing.T, text string) *Table {

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/wording"
-	"github.com/spexio/spex/model"
-	"github.com/spexio/spex/spec"
 )
 
 // Actions returns the actions that the specification allows in a state, sorted.

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // A transitionGraph indexes the transitions of one state machine: a part of a specification, or the whole. It is immutable, and its lists

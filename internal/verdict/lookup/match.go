@@ -3,8 +3,8 @@ package lookup
 import (
 	"slices"
 
-	"github.com/spexio/spex/model"
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // maxMatchWork bounds the states of the specification that Match visits, since a state machine waits for it.

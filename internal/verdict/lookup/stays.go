@@ -3,7 +3,7 @@ package lookup
 import (
 	"slices"
 
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -13,9 +13,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // separator stands between the states of the parts in a state of the whole.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
 )
 
 // Transitions returns the transitions with the given action and target, sorted. Either may be empty, and then matches all. Without an

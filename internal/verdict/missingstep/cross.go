@@ -3,7 +3,7 @@ package missingstep
 import (
 	"slices"
 
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

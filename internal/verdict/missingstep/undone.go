@@ -4,10 +4,10 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rounds"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // A step whose commit was lost is undone. It stays in its history, since it may have had effects. Its service may take it again while the

@@ -5,8 +5,8 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"github.com/spexio/spex/internal/spec"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // One missing step moves an instance once, although it may lie before any of several stored steps. So each path to a state remembers the

@@ -8,9 +8,9 @@ package possible
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
-	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

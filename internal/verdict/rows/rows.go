@@ -11,9 +11,9 @@ package rows
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/spec"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Keys has the row keys that one instance has counted, and says for which actions they are complete. It also has the instance's links. If

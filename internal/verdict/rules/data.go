@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // Data holds the fields of a step, or the metadata of an instance. Names and values alternate, sorted by name, in the encoding of

@@ -9,10 +9,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/wording"
 	marks "github.com/spexio/spex/internal/verdict/missingstep"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Explain returns a copy of the finding f with its explanation in words. id is the identifier of the instance. s may be nil, or lack the

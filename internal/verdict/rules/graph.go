@@ -3,7 +3,7 @@ package rules
 import (
 	"slices"
 
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/model"
 )
 
 // maxCachedQueries is the most results of pathEffects that a Graph caches. A full cache is emptied.

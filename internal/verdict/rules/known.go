@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/internal/spec"
 	marks "github.com/spexio/spex/internal/verdict/missingstep"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // This file judges rules in an instance that lacks steps, from feature.Bounds on. A *missing* step has an entry of its own

@@ -3,10 +3,10 @@ package rules
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	marks "github.com/spexio/spex/internal/verdict/missingstep"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // This file tells an unchecked rule that today's reports have caused from one that the unknown past has caused, from feature.ListedOnce on.

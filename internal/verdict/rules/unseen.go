@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/spexio/spex/internal/spec"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // This file decides what unseen steps did to deadlines. From feature.Proof on, it goes by the graph of the transitions and by the rows of a

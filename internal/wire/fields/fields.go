@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/leftout"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Fit leaves out the fields of data and meta that a server would refuse: first the malformed ones, then the largest until the rest

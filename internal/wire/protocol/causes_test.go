@@ -6,7 +6,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 func TestHeader(t *testing.T) {

@@ -3,9 +3,9 @@ package protocol
 import (
 	"cmp"
 
+	"github.com/spexio/spex/internal/lts/explain"
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/conformance"
-	"github.com/spexio/spex/lts/explain"
-	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

@@ -8,9 +8,9 @@ import (
 	"os"
 	"slices"
 
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/attach"
-	"github.com/spexio/spex/internal/attach/guess"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/draft/attach"
+	"github.com/spexio/spex/internal/draft/guess"
 	"github.com/spexio/spex/internal/text/wording"
 )
 

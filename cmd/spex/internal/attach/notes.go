@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/attach/guess"
-	"github.com/spexio/spex/internal/logs/mine"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/draft/guess"
+	"github.com/spexio/spex/internal/draft/mine"
 )
 
 type sentences []string

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/attach"
-	"github.com/spexio/spex/internal/attach/guess"
-	"github.com/spexio/spex/internal/attach/invariant"
-	"github.com/spexio/spex/internal/logs/mine"
+	"github.com/spexio/spex/internal/draft/attach"
+	"github.com/spexio/spex/internal/draft/guess"
+	"github.com/spexio/spex/internal/draft/invariant"
+	"github.com/spexio/spex/internal/draft/mine"
 )
 
 // The answers to a question.

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/attach"
-	"github.com/spexio/spex/internal/attach/guess"
+	"github.com/spexio/spex/internal/draft/attach"
+	"github.com/spexio/spex/internal/draft/guess"
+	"github.com/spexio/spex/internal/draft/mine"
 	"github.com/spexio/spex/internal/ingest/schema"
-	"github.com/spexio/spex/internal/logs/mine"
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 func TestALimitThatIsLeftOutIsNamedAndNotCalledHeld(t *testing.T) {

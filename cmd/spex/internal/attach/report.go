@@ -7,7 +7,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 // report returns all that was found, as the text of a file.

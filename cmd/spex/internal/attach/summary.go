@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/attach"
-	"github.com/spexio/spex/internal/attach/guess"
-	"github.com/spexio/spex/internal/logs/mine"
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/draft/attach"
+	"github.com/spexio/spex/internal/draft/guess"
+	"github.com/spexio/spex/internal/draft/mine"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // attachJSON says what was found and written.

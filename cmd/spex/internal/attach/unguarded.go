@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/attach/guess"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/draft/guess"
 )
 
 // This file writes what is not guarded. Users take what it does not name for checked, so only the list of distant tables is cut.

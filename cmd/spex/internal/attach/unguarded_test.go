@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/attach/guess"
+	"github.com/spexio/spex/internal/draft/guess"
 )
 
 func TestTheScreenHidesNoLinkedTableAndNoColumn(t *testing.T) {

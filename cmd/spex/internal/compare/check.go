@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/model/picture"
 	"github.com/spexio/spex/internal/verdict/happened"
 	"github.com/spexio/spex/internal/verdict/lookup"
-	"github.com/spexio/spex/model/picture"
 )
 
 // defaultModelDir is where the Elixir library keeps its models.

@@ -10,14 +10,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/lts"
+	"github.com/spexio/spex/internal/lts/explain"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/spec/specfile"
 	"github.com/spexio/spex/internal/verdict/happened"
 	"github.com/spexio/spex/internal/verdict/lookup"
-	"github.com/spexio/spex/internal/verdict/specfile"
-	"github.com/spexio/spex/lts"
-	"github.com/spexio/spex/lts/explain"
-	"github.com/spexio/spex/model"
-	"github.com/spexio/spex/spec"
 )
 
 // elixirPrefix is what the Elixir library puts before the name of a specification in its files.

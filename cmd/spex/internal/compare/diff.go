@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/verdict/specdiff"
-	"github.com/spexio/spex/lts"
-	"github.com/spexio/spex/lts/explain"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/lts"
+	"github.com/spexio/spex/internal/lts/explain"
+	"github.com/spexio/spex/internal/spec/specdiff"
 )
 
 // equivalenceValue is a flag for an equivalence.

@@ -9,14 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/cmd/spex/look"
+	"github.com/spexio/spex/cmd/spex/internal/look"
+	"github.com/spexio/spex/internal/lts"
+	"github.com/spexio/spex/internal/lts/hml"
+	"github.com/spexio/spex/internal/lts/ltsfile"
 	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/internal/text/steptext"
-	"github.com/spexio/spex/lts"
-	"github.com/spexio/spex/lts/hml"
-	"github.com/spexio/spex/lts/ltsfile"
 )
 
 // NewLTSCommand returns the command spex lts.

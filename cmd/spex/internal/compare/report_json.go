@@ -1,12 +1,12 @@
 package compare
 
 import (
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/lts"
-	"github.com/spexio/spex/lts/explain"
-	"github.com/spexio/spex/lts/hml"
-	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/internal/lts"
+	"github.com/spexio/spex/internal/lts/explain"
+	"github.com/spexio/spex/internal/lts/hml"
+	"github.com/spexio/spex/internal/model"
 )
 
 // reportJSON is how two systems compare.

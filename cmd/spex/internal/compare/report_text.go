@@ -5,11 +5,11 @@ import (
 	"io"
 	"strings"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/lts/explain"
 	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/text/termtext"
-	"github.com/spexio/spex/lts/explain"
 )
 
 // The text shows this many steps from the beginning and the end of a long run. JSON has all steps.

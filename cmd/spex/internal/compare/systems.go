@@ -9,14 +9,14 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/internal/verdict/specdiff"
-	"github.com/spexio/spex/internal/verdict/specfile"
-	"github.com/spexio/spex/lts"
-	"github.com/spexio/spex/lts/ltsfile"
-	"github.com/spexio/spex/model"
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/lts"
+	"github.com/spexio/spex/internal/lts/ltsfile"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/spec/specdiff"
+	"github.com/spexio/spex/internal/spec/specfile"
 )
 
 // systemFile is a transition system and the file that it comes from.

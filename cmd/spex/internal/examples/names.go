@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/wording"
-	"github.com/spexio/spex/spec"
 )
 
 // names has those of a specification. A run may use other actions and states, since that can be its fault. But it must put

@@ -9,8 +9,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/wording"
-	"github.com/spexio/spex/spec"
 )
 
 const headingHint = "write correct, faulty or faulty: RULE, with | between runs that stand side by side, and no empty line within a run"

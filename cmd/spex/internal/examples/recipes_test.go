@@ -10,8 +10,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/backup"
 	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/internal/testkit/bare"
 	"github.com/spexio/spex/internal/verdict/rules"

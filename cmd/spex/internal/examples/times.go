@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // firstTime is the time of the lines before the first one with a time, unless that time is earlier or is a full date.

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Write returns a stored instance of a specification as a run, whose heading says what the cluster has found in the kept steps. The

@@ -12,10 +12,10 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/accepting"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/conformance"
-	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Advice is the command that ends a false alarm.

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // dropConditions switches off what a deviation has refuted of the rule at a position. A mined rule may join unrelated conditions, so

@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/verdict/amend"
+	"github.com/spexio/spex/internal/draft/amend"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rowsteps"
-	"github.com/spexio/spex/internal/verdict/triage"
-	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Editor changes a draft so that it allows deviations. It only reads from the cluster. It is for one goroutine.

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // An excuse for a whole rule stands in its when. An excuse for one condition stands beside that condition, as in (a || excuse) && b.

@@ -11,19 +11,19 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/draft/amend"
 	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/spec/specfile"
 	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/text/wording"
-	"github.com/spexio/spex/internal/verdict/amend"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
-	"github.com/spexio/spex/internal/verdict/specfile"
-	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // FindDeviation returns the deviation with an id, or with a title as the list shows it. specName may be empty.

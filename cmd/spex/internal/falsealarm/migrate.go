@@ -10,10 +10,10 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/node/migration"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 const (

@@ -10,11 +10,11 @@ import (
 	"strconv"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/verdict/amend"
+	"github.com/spexio/spex/internal/draft/amend"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // A trait sets an instance apart if none of sampleSize others has kept the rule with it, and at least enoughKept have kept it without.

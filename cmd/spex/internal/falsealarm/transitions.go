@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // A rare transition, such as a recovery, may be why an instance breaks a rule. Rules count actions, and not transitions. So a transition

@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/outbox"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/termtext"
-	"github.com/spexio/spex/spec"
 )
 
 // OutboxOptions choose an outbox in the place of a mapping.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/sys/signal"

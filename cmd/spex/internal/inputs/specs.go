@@ -11,13 +11,13 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/lts"
+	"github.com/spexio/spex/internal/lts/ltsfile"
+	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/spec/specfile"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
-	"github.com/spexio/spex/internal/verdict/specfile"
-	"github.com/spexio/spex/lts"
-	"github.com/spexio/spex/lts/ltsfile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // NamesSpec reports whether a path has the ending of a specification.

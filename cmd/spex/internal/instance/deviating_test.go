@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/examples"
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // exampleJSON is an instance as an example for `spex spec test`.

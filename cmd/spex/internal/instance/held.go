@@ -4,7 +4,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/text/steptext"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 // A long list is printed in parts, with one header, and as one list of JSON.

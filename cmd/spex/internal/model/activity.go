@@ -1,7 +1,7 @@
 package model
 
 import (
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

@@ -1,9 +1,9 @@
 package model
 
 import (
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/cmd/spex/internal/look"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/cmd/spex/look"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -11,12 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/accepting"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/cmd/spex/internal/look"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/cmd/spex/look"
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/text/steptext"
-	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

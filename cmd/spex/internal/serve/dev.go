@@ -13,14 +13,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/spexio/spex/cluster/memwatch"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
+	"github.com/spexio/spex/cmd/spex/internal/notify"
 	"github.com/spexio/spex/cmd/spex/internal/suite"
-	"github.com/spexio/spex/cmd/spex/notify"
+	"github.com/spexio/spex/internal/node/memwatch"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/sys/failpoint"
-	"github.com/spexio/spex/server"
-	"github.com/spexio/spex/webhook"
+	"github.com/spexio/spex/internal/webhook"
 )
 
 // defaultHTTPAddr is where the first node of spex dev answers over HTTP.

@@ -9,8 +9,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/spec"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // The shop of the demo has demoReplicas replicas, of which the first demoCanaries run its new release. An order stays with one replica.

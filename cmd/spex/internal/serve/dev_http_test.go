@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/spexio/spex/cluster/memwatch"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/node/memwatch"
 )
 
 // TestHTTPPortsOfDev: the nodes use consecutive ports. The system chooses the ports if it also chooses

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/access"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/access"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/wire/certs"
-	"github.com/spexio/spex/server"
 )
 
 // devCluster is the name of the cluster of spex dev.

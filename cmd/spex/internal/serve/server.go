@@ -12,18 +12,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cluster"
-	"github.com/spexio/spex/cluster/diskspace"
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/cmd/spex/notify"
+	"github.com/spexio/spex/cmd/spex/internal/notify"
+	"github.com/spexio/spex/internal/node/diskspace"
+	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/server/tracing"
 	"github.com/spexio/spex/internal/sys/failpoint"
+	"github.com/spexio/spex/internal/webhook"
 	"github.com/spexio/spex/ring"
-	"github.com/spexio/spex/server"
-	"github.com/spexio/spex/server/tracing"
 	"github.com/spexio/spex/shard"
-	"github.com/spexio/spex/transport/rpc"
-	"github.com/spexio/spex/webhook"
+	"github.com/spexio/spex/transport"
 )
 
 // serverOptions are the settings of a node, in the order of the reference.
@@ -153,13 +153,13 @@ before you start the node again.`,
 	cli.DurationVar(f, &o.deadAfter, "dead-after", cluster.DefaultDeadAfter, "`time` of silence after which a new cluster replaces the replicas of a node; if it is shorter than a restart, each restart copies data")
 	cli.DurationVar(f, &o.stabilise, "stabilise", cluster.DefaultStabilise, "`time` for which a new replica must keep up before it gets a vote")
 	f.IntVar(&o.moves, "moves", cluster.DefaultPlaceConcurrent, "`number` of shards whose replicas move at the same time")
-	o.copyRate = rpc.DefaultCopyRate
+	o.copyRate = transport.DefaultCopyRate
 	f.Var(&o.copyRate, "copy-rate", "`bytes` per second that this node sends of Raft snapshots, for all shards together; 0: no limit")
 	tlsFlags(f, &o.tls)
 	o.auth.flags(f)
 	notify.Flags(f, &o.notify)
 	f.BoolVar(&o.deferSteps, "defer-steps", true, "defer steps for which nobody waits by up to 100 ms, so that many share a log entry and a sync")
-	cli.DurationVar(f, &o.slowRequest, "slow-request", rpc.DefaultSlowRequest, "log where the latency of a request came from, if it is above this `time`; 0: never")
+	cli.DurationVar(f, &o.slowRequest, "slow-request", transport.DefaultSlowRequest, "log where the latency of a request came from, if it is above this `time`; 0: never")
 	o.log.Flags(cmd)
 	readAsWritten(cmd.Flags())
 	return cmd
@@ -205,8 +205,8 @@ func (o *serverOptions) validate() error {
 		return cli.Usagef("--stabilise %s: use 1ms to 1h", o.stabilise)
 	case o.moves < 1 || o.moves > ring.MaxShards:
 		return cli.Usagef("--moves %d: use 1 to %d", o.moves, ring.MaxShards)
-	case o.copyRate != 0 && o.copyRate < rpc.MinCopyRate:
-		least := cli.ByteSize(rpc.MinCopyRate)
+	case o.copyRate != 0 && o.copyRate < transport.MinCopyRate:
+		least := cli.ByteSize(transport.MinCopyRate)
 		return cli.Usagef("--copy-rate %s: use at least %s, or 0 for no limit", &o.copyRate, &least)
 	case o.replicas < 1 || o.replicas > ring.MaxMembers:
 		return cli.Usagef("--replicas %d: use 1 to %d; 3 survives the loss of one node", o.replicas, ring.MaxMembers)

@@ -3,9 +3,9 @@ package serve
 import (
 	"github.com/spf13/pflag"
 
-	"github.com/spexio/spex/auth/guard"
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/auth/guard"
+	"github.com/spexio/spex/internal/server"
 )
 
 // authOptions are the flags for the callers of a server.

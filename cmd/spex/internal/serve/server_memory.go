@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/spexio/spex/cluster/memwatch"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/node/memwatch"
 )
 
 // minMemoryLimit is the least memory with which a node can do useful work.

@@ -3,8 +3,8 @@ package serve
 import (
 	"github.com/spf13/pflag"
 
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/server"
 )
 
 // tlsFlags are the flags for the files that protect the listeners of a server.

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/server"
 )
 
 const maxSettingsBytes = 1 << 20

@@ -17,20 +17,20 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/falsealarm"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/draft/amend"
+	"github.com/spexio/spex/internal/lts/ltsfile"
+	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/spec/specfile"
 	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/internal/sys/filelock"
-	"github.com/spexio/spex/internal/verdict/amend"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
-	"github.com/spexio/spex/internal/verdict/specfile"
-	"github.com/spexio/spex/lts/ltsfile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 type amendFlags struct {

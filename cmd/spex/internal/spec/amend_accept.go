@@ -13,16 +13,16 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/falsealarm"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/migration"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
-	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // falseAlarmJSON is the answer of spec amend --accept.

@@ -8,16 +8,16 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/falsealarm"
-	"github.com/spexio/spex/internal/attach"
+	"github.com/spexio/spex/internal/draft/amend"
+	"github.com/spexio/spex/internal/draft/attach"
 	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/spec/specfile"
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/verdict/amend"
-	"github.com/spexio/spex/internal/verdict/specfile"
-	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // A source has paused once it has been quiet in quietLooks looks, within which a standby would have taken over. The list calls a

@@ -11,13 +11,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/cmd/spex/logfile"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/cmd/spex/internal/logfile"
+	"github.com/spexio/spex/internal/draft/mine"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/logs/logcheck"
-	"github.com/spexio/spex/internal/logs/mine"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/atomicfile"
-	"github.com/spexio/spex/spec"
 )
 
 func newSpecDiscoverCommand(a *cli.App) *cobra.Command {

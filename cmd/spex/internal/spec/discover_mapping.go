@@ -12,12 +12,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	ingestcmd "github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/internal/attach/discover"
+	"github.com/spexio/spex/internal/draft/discover"
+	"github.com/spexio/spex/internal/draft/mine"
 	"github.com/spexio/spex/internal/ingest/mapping"
-	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/text/wording"
 )
 

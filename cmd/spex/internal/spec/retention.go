@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/node/migration"
 	"github.com/spexio/spex/internal/wire/protocol"

@@ -10,12 +10,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/examples"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/textin"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
-	"github.com/spexio/spex/spec"
 )
 
 // This file finds and reads the files of spex spec test.

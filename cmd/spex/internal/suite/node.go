@@ -7,14 +7,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // patience bounds a call to the node, and the wait for pending verdicts.

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/internal/report/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 // ClusterClock returns a clock that agrees with the cluster's. A command takes it in place of App.Now where a wrong clock of this

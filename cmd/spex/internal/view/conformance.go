@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -9,15 +9,15 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/lts/explain"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/report/settle"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/verdict/conformance"
-	"github.com/spexio/spex/internal/verdict/settle"
-	"github.com/spexio/spex/internal/verdict/triage"
-	"github.com/spexio/spex/lts/explain"
-	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

@@ -1,7 +1,7 @@
 package view
 
 import (
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

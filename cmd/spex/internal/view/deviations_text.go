@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/auth/guard"
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/cmd/spex/look"
-	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/cmd/spex/internal/look"
+	"github.com/spexio/spex/internal/auth/guard"
+	"github.com/spexio/spex/internal/report/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/report/triage"
 )
 
 // RuleFindingJSON is what a rule, or the timeout of a state, found at a step.

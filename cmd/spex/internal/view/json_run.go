@@ -3,7 +3,7 @@ package view
 import (
 	"strings"
 
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

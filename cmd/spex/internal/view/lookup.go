@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/text/wording"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/text/sheettext"
 	"github.com/spexio/spex/internal/text/steptext"
-	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

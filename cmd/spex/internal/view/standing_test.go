@@ -3,7 +3,7 @@ package view
 import (
 	"testing"
 
-	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/internal/report/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

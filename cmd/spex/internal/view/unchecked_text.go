@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/report/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

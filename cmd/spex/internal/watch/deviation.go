@@ -6,9 +6,9 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drill"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/text/steptext"
-	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

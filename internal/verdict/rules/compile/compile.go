@@ -18,8 +18,8 @@ import (
 	"cel.dev/cel-go/parser"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Specification validates a message from a client, and returns the form that is stored: normalised, and with a program for each

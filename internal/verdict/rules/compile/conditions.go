@@ -3,8 +3,8 @@ package compile
 import (
 	"strings"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/spec"
 )
 
 // Conditions splits a valid expression at each && outside of all brackets, and returns the operands as they are written. An expression that

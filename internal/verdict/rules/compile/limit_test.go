@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	"github.com/spexio/spex/spec"
 )
 
 func TestSignsOfLimits(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Lint returns the remarks of s.Lint and, if the rules of s compile, the likely mistakes in these rules.

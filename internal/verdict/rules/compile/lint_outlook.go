@@ -5,10 +5,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // checkOutlook reports a rule that can never hold or never be checked at the steps that the specification allows. It returns whether it has

@@ -7,8 +7,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/spec"
 )
 
 const ticketSpec = `name: s

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/spexio/spex/spec"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // pathAnalysis answers which steps can come before which, on the paths from the initial state of a specification. For `unpaid --[pay]->

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // stateCondition says what the state after a step tells about the "when" of a rule: whether it may be true (applies), and whether it may be

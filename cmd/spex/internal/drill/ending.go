@@ -1,0 +1,73 @@
+package drill
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/drill"
+	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/text/termtext"
+)
+
+// awaitEnd waits, after the last fault, for what may still show or withdraw a deviation: sources, deadlines and late steps. The end of ctx
+// ends only the waits for the last two.
+func (d *drillWatch) awaitEnd(ctx context.Context, a *cli.App, f *drillFlags, faults []drill.Fault) {
+	last := context.WithoutCancel(ctx)
+	d.awaitSources(last, a)
+	wait := d.newDeadlineWait(last, a, f, faults)
+	awaitDeadlines := func(busy bool) {
+		if wait != nil {
+			d.deadlines = wait.run(ctx)
+		}
+		if busy || d.deadlines.waited {
+			_ = signal.Sleep(last, drillHeartbeat) // the reports about the last steps and deadlines are still on their way
+		}
+	}
+	awaitDeadlines(f.noLoad) // with load, the drill has spent that time on reading its own instances
+	unsettled := 0
+	if d.awaitSettled(ctx, a) {
+		// The late steps may also have opened deadlines, and brought findings. These get one more round, and no further:
+		// under traffic, the rounds might never end.
+		awaitDeadlines(false)
+		if ctx.Err() == nil && d.countLater(last) > 0 {
+			d.young.reopen()
+			d.awaitSettled(ctx, a)
+		}
+		unsettled = d.countLater(last)
+	}
+	if !f.isAboutInstances(faults) {
+		return
+	}
+	d.notJudged = d.deadlines.notJudged
+	if unsettled > 0 {
+		d.notJudged = append(d.notJudged, cli.Plural(unsettled, "finding")+" came as the drill ended: see 'spex deviations'")
+	}
+}
+
+// checkServices asks the agents whether their services still run: one that came back after a fault may have ended since. It adds a line to
+// the result for each that does not. The error is the answer "no" only if an agent has said so.
+func checkServices(ctx context.Context, breaker drill.Breaker, found *drill.Deviations) (unknown error) {
+	b, ok := breaker.(*agents)
+	if !ok {
+		return nil
+	}
+	var dead []string
+	for _, name := range b.services {
+		switch answer, err := b.call(ctx, name, http.MethodGet, "/v1/agent", nil); {
+		case err != nil:
+			unknown = fmt.Errorf("it is not known whether service %s runs at the end of the drill: %w", name, err)
+		case answer.Now != "":
+			unknown = fmt.Errorf("service %s still has the fault %s at the end of the drill: read the output of its agent", name, answer.Now)
+		case answer.Trouble != "":
+			dead = append(dead, name)
+			found.Checked = append(found.Checked, fmt.Sprintf("SERVICE %s DOES NOT RUN ANY MORE: %s", name, termtext.Visible(answer.Trouble)))
+		}
+	}
+	if len(dead) > 0 {
+		return cli.AnswerNo("%s did not run at the end of the drill: %s", cli.Plural(len(dead), "service"), strings.Join(dead, ", "))
+	}
+	return unknown
+}

@@ -1,0 +1,71 @@
+package drill
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"html"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/drill"
+	"github.com/spexio/spex/internal/sys/atomicfile"
+)
+
+// checkWritable returns an error if a file cannot be written. It runs before anything is broken.
+func (f *drillFlags) checkWritable() error {
+	for _, name := range []string{f.history, f.html} {
+		if name == "" {
+			continue
+		}
+		file, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY, 0o644)
+		if err != nil {
+			return err
+		}
+		if err := file.Close(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// publish prints the report, and writes the page of --html. text writes the report for people.
+func (f *drillFlags) publish(a *cli.App, r *drill.Report, g gates, text func(io.Writer)) error {
+	document := drillReport(r)
+	document.Lost, document.NotJudged = g.lost, cli.Optional(g.notJudged)
+	return errors.Join(a.Emit(document, func(w io.Writer, _ cli.Painter) { text(w) }), f.writePage(r, text))
+}
+
+// writePage writes the file of --html: the picture of the faults and of the drill's own calls, and below it the report for people.
+func (f *drillFlags) writePage(r *drill.Report, text func(io.Writer)) error {
+	if f.html == "" {
+		return nil
+	}
+	var picture bytes.Buffer
+	err := cmp.Or(r.Verdict, &drill.Verdict{}).WriteHTML(&picture, r.Marks()...)
+	if err != nil {
+		return err
+	}
+	var report strings.Builder
+	text(&report)
+	// The picture has no such tag in its data, since JSON escapes "<".
+	section := fmt.Sprintf("<pre style=\"margin: 1em; white-space: pre-wrap\">%s</pre></body>", html.EscapeString(report.String()))
+	return os.WriteFile(f.html, bytes.Replace(picture.Bytes(), []byte("</body>"), []byte(section), 1), 0o666)
+}
+
+// writeHistory writes the file of --history.
+func (f *drillFlags) writeHistory(h *drill.History, final *drill.Final) error {
+	if f.history == "" {
+		return nil
+	}
+	return atomicfile.Write(f.history, 0o644, func(w io.Writer) error {
+		return json.NewEncoder(w).Encode(struct {
+			*drill.History
+			Final *drill.Final `json:"final"`
+		}{h, final})
+	})
+}

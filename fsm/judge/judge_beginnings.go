@@ -1,0 +1,261 @@
+package judge
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/possible"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// This file decides which record of a source begins an instance, if the first to arrive was not the first to happen. A record that says
+// it begins its instance is a claim. A creation record claims that alone, so a step from before it is misdated. In a source with the whole
+// history every record is a claim, and the beginning is only a guess (GuessedBeginning) that an earlier record may replace.
+//
+// Take queued --[start]-> running, and a source with the whole history whose records name only states. "running, at 10:04" arrives, and
+// begins the job in a forbidden state. Then "queued, at 10:00" arrives and takes the beginning, and the other record becomes a step.
+
+// hasWholeHistory reports whether c is a claim from a source in which every record is one.
+func hasWholeHistory(c *statev1.Step) bool {
+	o := c.GetObservation()
+	return o.GetMode() == statev1.Observation_MODE_BEGINS && o.GetReading().GetWholeHistory()
+}
+
+// FirstStepAfter is FirstStepFor for an instance that may have missing steps. If one of these may have happened before c, a record of a
+// whole history, then c need not be the first record. So it does not begin the instance in a forbidden state, but is a step after the
+// beginning, which the missing step may explain.
+func (j *Judge) FirstStepAfter(
+	missing missingstep.Steps, version *SpecVersionState, c *statev1.Step, ended string,
+) (first StepFromObservation, continues bool) {
+	first, continues = version.FirstStepFor(c, ended)
+	if !hasWholeHistory(c) || !j.LooksUp(version) || version.allowsByName(first.T) {
+		return first, continues
+	}
+	if len(missing.By(cmp.Or(c.GetEventTime(), j.Entry.Now))) == 0 {
+		return first, continues
+	}
+	return StepFromObservation{T: model.Init(version.Definition.GetInitialState())}, true
+}
+
+// NoteClaim adds to e, the order evidence of the beginning that the observation c makes, what it takes to hand that beginning to an earlier
+// record. continues is set if c also makes a step of its own.
+func (j *Judge) NoteClaim(e *OrderEvidence, version *SpecVersionState, c *statev1.Step, continues bool) {
+	isClaim := c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS
+	if !isClaim || j.Entry.Level < feature.EarliestBegins || !j.LooksUp(version) {
+		return
+	}
+	if e.HasFlag(Movable) && e.HasFlag(FromSource) {
+		e.SetFlag(GuessedBeginning, hasWholeHistory(c))
+		e.SetFlag(standsForRecord, !continues)
+		e.SetFlag(namedOldState, continues && e.HasFlag(namedOldState))
+	}
+	if hasWholeHistory(c) && !continues && c.GetAction() != "" {
+		e.EditExtra().RecordAction = strings.Clone(c.GetAction())
+	}
+}
+
+// AsCreation returns the observation c for a live instance, or a copy if c is a record of a whole history that must not be an ordinary
+// step, since it tells of the creation. A specification need not have that record's action, such as "created". That is so for a second
+// delivery of the record that began the instance, and for one that is no later than a beginning which was not guessed.
+func (sv *SpecVersionState) AsCreation(in *Instance, c *statev1.Step) *statev1.Step {
+	if !hasWholeHistory(c) || c.GetAction() == "" || !in.History.Has(1) {
+		return c
+	}
+	first := in.History.At(1)
+	if c.GetAction() == first.Extra.GetRecordAction() && c.GetEventTime() >= first.EventTime {
+		repeated := proto.CloneOf(c)
+		repeated.Action, repeated.ToState = "", cmp.Or(c.GetToState(), first.T.To)
+		return repeated
+	}
+	if first.HasFlag(GuessedBeginning) || c.GetEventTime() == 0 || c.GetEventTime() > first.EventTime {
+		return c
+	}
+	if _, isStep := sv.FirstStepFor(c, ""); isStep {
+		return c
+	}
+	creation := proto.CloneOf(c)
+	creation.Observation.Reading.WholeHistory, creation.Observation.FromState = false, ""
+	return creation
+}
+
+// IsRivalClaim reports whether the observation c and the record that has begun the instance are both creation records of a source, or both
+// from a whole history. The earlier of the two is then the beginning.
+func (j *Judge) IsRivalClaim(in *Instance, c *statev1.Step) bool {
+	o := c.GetObservation()
+	isClaim := o.GetMode() == statev1.Observation_MODE_BEGINS && o.GetPosition() != nil
+	if !isClaim || j.Entry.Level < feature.EarliestBegins {
+		return false
+	}
+	hasBeginning := !in.Adopted && in.History.Has(1)
+	if !hasBeginning || !MayMove(c) || !j.ReordersSteps(j.Spec(in.Spec), in) {
+		return false
+	}
+	first := in.History.At(1)
+	return first.HasFlag(FromSource) && !first.HasFlag(ReportedTwice) && first.HasFlag(GuessedBeginning) == hasWholeHistory(c)
+}
+
+// ReviseBeginning handles begin, which may be the true beginning of an instance that has a first step already. draft is a copy of the
+// instance with the metadata of begin, and c the observation behind begin, or nil. In the returned revision, begin replaces a first step
+// that Spex had guessed or that happened later, or is merged with a first step that tells of the same event. The result is nil if begin is
+// not the beginning of this instance, or the history cannot be judged again.
+func (j *Judge) ReviseBeginning(
+	rec *InstanceRecord, version *SpecVersionState, draft *Instance, begin Step, c *statev1.Step,
+) *HistoryRevision {
+	if !draft.History.Has(1) || begin.Happened() == 0 {
+		return nil
+	}
+	first := *draft.History.At(1)
+	tolerance, apart := version.TimeSettings.Tolerance, begin.Happened()-cmp.Or(first.Happened(), first.Time)
+	replaces := first.HasFlag(GuessedBeginning) && apart <= tolerance
+	if j.IsRivalClaim(draft, c) {
+		replaces = j.beatsFirstClaim(version, draft, &begin, c)
+	}
+	switch {
+	case replaces && !first.HasFlag(ReplayBarrier):
+		j.replaceBeginning(version, draft, begin)
+	case first.Replayable() && !first.HasFlag(ReportedTwice) && first.HasFlag(FromSource) != begin.HasFlag(FromSource) &&
+		first.T.To == begin.T.To && max(apart, -apart) <= tolerance:
+		first.Data = j.MergeData(first.Data, begin.Data)
+		first.Stamp = first.Stamp.Or(begin.Stamp)
+		first.Flags |= ReportedTwice | MixedReporters
+		draft.History.Set(1, first)
+	default:
+		return nil
+	}
+	return j.reviseFrom(1, rec, version, draft)
+}
+
+// beatsFirstClaim reports whether begin, the beginning that the claim c makes, happened before the record that has begun the instance.
+// Where wrong clocks could explain their times, the record that looks like a creation has the beginning.
+func (j *Judge) beatsFirstClaim(version *SpecVersionState, in *Instance, begin *Step, c *statev1.Step) bool {
+	first := in.History.At(1)
+	skew := time.Duration(min(c.GetObservation().GetReading().GetAllowedSkewMillis(), maxSkewMillis)) * time.Millisecond
+	next, old := begin.TimelineStep(in.Seq+1, max(version.TimeSettings.Tolerance, int64(skew))), first.TimelineStep(1, 0)
+	switch {
+	case len(next.Causes) > 0, next.Follows(&old, true):
+		return false
+	case old.Follows(&next, false):
+		return true
+	case next.Time < old.Time:
+		return !next.Near(&old) || version.looksLikeCreation(begin) || !version.looksLikeCreation(first)
+	case next.Time == old.Time, begin.IsCloseTo(first, j.CloseStepCriteria(version, in)):
+		return version.looksLikeCreation(begin) && !version.looksLikeCreation(first)
+	}
+	return false
+}
+
+// maxSkewMillis bounds the clock skew of a source, so that it can be added to a time.
+const maxSkewMillis = uint64(machine.MaxTime / int64(time.Millisecond) / 2)
+
+// looksLikeCreation reports whether the record behind a beginning says only that the instance is in a state in which it may begin.
+func (sv *SpecVersionState) looksLikeCreation(beginning *Step) bool {
+	return beginning.HasFlag(standsForRecord) && sv.allowsByName(*beginning.T)
+}
+
+// replaceBeginning makes begin the first step of a draft. The record behind the former first step becomes an ordinary step, unless it has
+// one already.
+func (j *Judge) replaceBeginning(version *SpecVersionState, draft *Instance, begin Step) {
+	former := *draft.History.At(1)
+	kept := FromSource | HasVersion | GuessedBeginning
+	if begin.HasFlag(standsForRecord) {
+		kept |= standsForRecord | NamedState
+	}
+	begin.Time, begin.Flags = former.Time, begin.Flags&kept|Movable|NewestSoFar|ArrivedLate
+	draft.History.Set(1, begin)
+	draft.Adopted, draft.Saved = false, nil
+	if j.Entry.Level >= feature.EarliestBegins {
+		version.clearMisdated(draft)
+	}
+	adoptedByState := former.Kind == StepAdopted && former.HasFlag(NamedState)
+	if !adoptedByState && !former.HasFlag(standsForRecord) {
+		return
+	}
+	if action := former.Extra.GetRecordAction(); action != "" && action != begin.Extra.GetRecordAction() {
+		former.T = &model.Transition{Action: action, To: former.T.To}
+	} else {
+		former.Kind, former.Flags = StepInferred, former.Flags|NamedState
+	}
+	former.Flags = former.Flags&^(GuessedBeginning|standsForRecord|NewestSoFar) | Movable
+	former.Findings, former.TimedOut = nil, false
+	if held := j.Entry.Now - former.arrived(); former.Extra.GetHeldNanos() != held {
+		former.EditExtra().HeldNanos = held
+	}
+	former.Time = j.Entry.Now
+	draft.AddUnjudged(former, draft.History.Len()+1)
+}
+
+// clearMisdated believes the times of a draft's steps again that no longer lie before its beginning, since that has moved back.
+func (sv *SpecVersionState) clearMisdated(draft *Instance) {
+	for seq := uint64(2); draft.History.Has(seq); seq++ {
+		if st := *draft.History.At(seq); st.Extra.GetMisdated() && !sv.beforeBeginning(draft, st.EventTime) {
+			extra := st.EditExtra()
+			extra.Misdated, extra.ToleranceNanos = false, 0
+			draft.History.Set(seq, st)
+		}
+	}
+}
+
+// isGuessedRecord reports whether a beginning stands for a record of a whole history that has made no other step.
+func (st *Step) isGuessedRecord() bool {
+	return st.HasFlag(GuessedBeginning) && st.HasFlag(standsForRecord)
+}
+
+// mayHaveMissedBeginning reports whether a record of a whole history has begun the instance in a forbidden state, and the missing step m
+// may have happened before it.
+func (sv *SpecVersionState) mayHaveMissedBeginning(in *Instance, m *statev1.MissingStep) bool {
+	if !in.History.Has(1) {
+		return false
+	}
+	first := in.History.At(1)
+	return first.isGuessedRecord() && sv.forbids(first) && m.From < first.Happened()
+}
+
+// ReviseMissedBeginning does what FirstStepAfter does, if the news of the missing step comes after the record. draft is the instance with
+// that step as its last missing one. The result is nil if the beginning stays, or the history cannot be judged again.
+func (j *Judge) ReviseMissedBeginning(rec *InstanceRecord, version *SpecVersionState, draft Instance) *HistoryRevision {
+	if !version.mayHaveMissedBeginning(&draft, draft.Missing[len(draft.Missing)-1]) || draft.blocksReplay(1) {
+		return nil
+	}
+	first := draft.History.At(1)
+	initial := model.Init(version.Definition.GetInitialState())
+	begin := Step{T: &initial, StepPayload: first.WithoutData(), OrderEvidence: first.OrderEvidence}
+	begin.SetFlag(standsForRecord, false)
+	if begin.Extra != nil {
+		extra := begin.EditExtra()
+		extra.RecordAction, extra.RepeatedAt = "", nil
+	}
+	j.replaceBeginning(version, &draft, begin)
+	return j.reviseFrom(1, rec, version, &draft)
+}
+
+// doubtGuessedBeginning gives the instance a possible deviation if the step seq is the first after a record of a whole history, but dated
+// before it. That record has kept the beginning only because it looks like a creation, and a wrong clock could explain the times.
+func (x FaultExcuser) doubtGuessedBeginning(seq uint64) {
+	h := &x.In.History
+	st := h.At(seq)
+	if seq == 1 || st.Happened() == 0 || !h.Has(1) {
+		return
+	}
+	first := h.At(1)
+	if !first.isGuessedRecord() || h.Before(seq) != 1 {
+		return
+	}
+	when, begun := st.TimelineStep(seq, x.Version.TimeSettings.Tolerance), first.TimelineStep(1, 0)
+	if when.Time+x.Version.TimeSettings.Tolerance >= begun.NotAfter || when.Follows(&begun, true) {
+		return
+	}
+	byTime := model.Init(st.T.To)
+	if action := first.Extra.GetRecordAction(); action != "" {
+		byTime = model.Transition{From: st.T.To, Action: action, To: first.T.To}
+	}
+	if !x.Version.allowsByName(byTime) {
+		x.addPossibleDeviation(possible.FoundBy(possible.OfStep(byTime, seq), x.Version.Key.Version), possible.SourceClock, false)
+	}
+}

@@ -1,0 +1,186 @@
+package api
+
+import (
+	"fmt"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/node/batch"
+	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/wire/protocol"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// This file has all that names the fields of a step in its request, and from the shard to a response. batch.Command makes its command.
+
+// CheckTransition checks a Transition request in the same way as CheckInit.
+func CheckTransition(r *spexv1.TransitionRequest, ids RequestIDs) error {
+	var c checks
+	c.unknownFields(r, checkKnownStep(r))
+	c.namespace(&r.Namespace)
+	c.add(spec.CheckIdentifier("id", r.Id))
+	observes := protocol.Observed(r)
+	if observes {
+		c.observation(r)
+	} else {
+		c.add(spec.CheckAction("action", r.Action))
+	}
+	if r.ToState != "" {
+		c.add(spec.CheckState("to_state", r.ToState))
+	}
+	c.eventTime("event_time", &r.EventTime)
+	c.eventTime("quiet_until", &r.QuietUntil)
+	c.provenance(r.Sender, r.TraceId, r.Transaction)
+	c.texts("process", r.Process)
+	c.rowVersion(r)
+	c.add(spec.CheckData(r.Data))
+	c.commandSize(r)
+	c.requestID(ids, &r.RequestId, false, "")
+	if c.after(r); observes {
+		c.observationMode(r)
+	}
+	return c.err
+}
+
+func (c *checks) rowVersion(r *spexv1.TransitionRequest) {
+	if r.Version != nil && (r.EventTime == nil || r.Position != nil) {
+		c.add(fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "version needs event_time, and excludes position; send the time of the step, and no position"))
+	}
+}
+
+// CheckStep refuses a step that needs a higher feature level than the cluster has. A cluster that
+// cannot hold steps yet applies them in the order in which they arrive: for such a cluster,
+// CheckStep clears the list of steps that the step follows from (the field after). Below feature.Order
+// it clears doubt_millis, and below feature.Senders where the step came from, which older nodes would refuse.
+// So it does with version and process below feature.Processes.
+func CheckStep(c fsm.Cluster, r *spexv1.TransitionRequest) error {
+	if c.FeatureLevel < fsm.LevelRules && (len(r.Data) > 0 || r.QuietUntil != nil) {
+		return needsRules(c, fmt.Sprintf("the step %q has data or quiet_until", r.Action))
+	}
+	if c.FeatureLevel < fsm.LevelRules && protocol.Observed(r) {
+		return needsRules(c, fmt.Sprintf("the step of %q has no action, or has from_state, position, spec or another field for running systems", r.Id))
+	}
+	if c.FeatureLevel < feature.Readings && r.Reading != nil {
+		return feature.Refusal(fmt.Sprintf("the step of %q has the field reading. That needs", r.Id), feature.Readings, c.FeatureLevel, feature.UpgradeAll)
+	}
+	if c.FeatureLevel < feature.Order && (r.Reading.GetDatabase() != 0 || r.Reading.GetCommitTime() != 0) {
+		return feature.Refusal(fmt.Sprintf("the step of %q has reading.database or reading.commit_time. That needs", r.Id), feature.Order, c.FeatureLevel, feature.UpgradeAll)
+	}
+	datesRow := r.Reading.GetRowTime() != 0 || r.Reading.GetRowTimeIsCreation() || r.Reading.GetFallbackTime() != 0
+	if c.FeatureLevel < feature.Proof && datesRow {
+		return feature.Refusal(fmt.Sprintf("the step of %q has reading.row_time or reading.fallback_time. That needs", r.Id), feature.Proof, c.FeatureLevel, feature.UpgradeAll)
+	}
+	ofOutbox := r.Reading.GetOutbox() != 0 || r.Reading.GetRound() != 0 || r.Reading.GetOtherSources() != 0 || r.Reading.GetOthersStored() != 0
+	if c.FeatureLevel < feature.LostCommits && ofOutbox {
+		return feature.Refusal(fmt.Sprintf("the step of %q has reading.outbox. That needs", r.Id), feature.LostCommits, c.FeatureLevel, feature.UpgradeAll)
+	}
+	if others := r.Reading.GetOtherSources(); others < 0 || others > typesv1.OtherSources_OTHER_SOURCES_BEHIND {
+		return Malformed("reading.other_sources", "is unknown", "leave it out")
+	}
+	if c.FeatureLevel < feature.AllHoles && protocol.Skipped(r) {
+		return feature.Refusal(fmt.Sprintf("the step of %q has reading.skipped. That needs", r.Id), feature.AllHoles, c.FeatureLevel, feature.UpgradeAll)
+	}
+	if c.FeatureLevel < feature.Purges && (r.Reading.GetDeletion() || len(r.Reading.GetFinishedIn()) > 0) {
+		return feature.Refusal(fmt.Sprintf("the step of %q has reading.deletion. That needs", r.Id), feature.Purges, c.FeatureLevel, feature.UpgradeAll)
+	}
+	if c.FeatureLevel < feature.EarliestBegins && (r.Reading.GetWholeHistory() || r.Reading.GetSeveralStreams()) {
+		what := fmt.Sprintf("the step of %q has reading.whole_history or reading.several_streams. That needs", r.Id)
+		return feature.Refusal(what, feature.EarliestBegins, c.FeatureLevel, feature.UpgradeAll)
+	}
+	if c.FeatureLevel < feature.FinalAction && r.Past.GetFinalAction() != "" {
+		return feature.Refusal(fmt.Sprintf("the past of %q has final_action. That needs", r.Id), feature.FinalAction, c.FeatureLevel, feature.UpgradeAll)
+	}
+	if c.FeatureLevel < feature.Past && protocol.AboutRows(r) {
+		return feature.Refusal(fmt.Sprintf("the step of %q has past, once or links. That needs", r.Id), feature.Past, c.FeatureLevel, feature.UpgradeAll)
+	}
+	if c.FeatureLevel < feature.Order {
+		r.DoubtMillis = 0
+	}
+	if c.FeatureLevel < feature.Processes {
+		r.Version, r.Process = nil, ""
+	}
+	if c.FeatureLevel < feature.Senders {
+		protocol.DropProvenance(r)
+	}
+	if c.FeatureLevel >= feature.Causes {
+		return nil
+	}
+	r.After = nil
+	if r.ToState != "" {
+		return nil
+	}
+	return feature.Refusal(fmt.Sprintf("the step %q names no state. That needs", r.Action),
+		feature.Causes, c.FeatureLevel, "name the state, or upgrade all nodes first")
+}
+
+// StepCommand returns the command for a Transition request. specs are the only specifications whose
+// instances the caller may touch; none means all. If the step names a specification, the caller must
+// add the version to the observation of the command.
+func StepCommand(r *spexv1.TransitionRequest, specs []string) *statev1.Command {
+	return new(batch.Command).Of(r, specs)
+}
+
+// StepResponse is the answer to an init, a mock or a step that the shard has stored.
+func StepResponse(shard uint32, r *fsm.StepResult) *spexv1.StepResponse {
+	m := &spexv1.StepResponse{
+		Namespace: r.Ref.Namespace, Id: r.Ref.ID, Incarnation: r.Ref.Incarnation, Seq: r.Ref.Seq,
+		FromState: r.From, Action: r.Action, State: r.State, Verdict: r.Verdict, Judgement: judgement(r.Judgement),
+		Rejected: r.Rejected, Duplicate: r.Duplicate, OffModel: r.OffModel, RunViolation: r.RunViolation,
+		Spec: r.Spec.Name, SpecVersion: r.Spec.Version, ModelVersion: r.ModelVersion, Shard: shard, Index: r.Index,
+		Allowed: r.Allowed, Held: held(r.Held), Conformance: r.Conformance, Origin: r.Origin, Effect: r.Effect, Kind: r.Kind, Reading: r.Reading,
+		Findings: r.Findings.List(), BrokenRules: r.Findings.Rules(rules.Broken), UncheckedRules: r.Findings.Rules(rules.Unchecked),
+		Late: r.Late, Revisable: r.Revisable, WithdrawnSeqs: r.Withdrawn(),
+	}
+	var origins originWords
+	switch {
+	case r.Held != nil:
+		m.Explanation = explainHeld(r.Held)
+	case r.Effect == typesv1.Effect_EFFECT_OUT_OF_ORDER && r.Conformance != conformance.Forbidden:
+		m.Explanation = outOfOrder
+	default:
+		m.Explanation = origins.explain(r.Outcome, m.Judgement) + explainMove(r.Conformance, r.Late, false)
+	}
+	if c := r.Context; c != nil {
+		m.Meta, m.LastSteps = c.Meta, make([]*spexv1.Step, len(c.LastSteps))
+		for i := range c.LastSteps {
+			m.LastSteps[i] = step(&c.LastSteps[i], &origins)
+		}
+	}
+	return m
+}
+
+// Step converts a step of a history for an answer.
+func Step(s fsm.StepView) *spexv1.Step { return step(&s, new(originWords)) }
+
+func step(s *fsm.StepView, origins *originWords) *spexv1.Step {
+	j := judgement(s.Judgement)
+	explanation := origins.explain(s.Outcome, j) + explainMove(s.Conformance, s.Late, s.Place > s.Seq)
+	return &spexv1.Step{
+		Seq: s.Seq, FromState: s.From, Action: s.Action, State: s.State, Time: timestamppb.New(s.Time), EventTime: timeOf(s.EventTime),
+		Verdict: s.Verdict, Judgement: j, RunViolation: s.RunViolation, Allowed: s.Allowed,
+		Conformance: s.Conformance, Explanation: explanation, Origin: s.Origin, TimedOut: s.TimedOut,
+		Data: s.Data.Map(), Findings: s.Findings.List(), Kind: s.Kind,
+		Place: s.Place, Late: s.Late, Revision: s.Revision, ToldTwice: s.ToldTwice,
+		Sender: s.Stamp.Sender(), TraceId: s.Stamp.Fields().Trace, Transaction: s.Stamp.Transaction(),
+		PossibleDeviations: s.PossibleDeviations(),
+	}
+}
+
+func held(h *fsm.HeldView) *spexv1.HeldStep {
+	if h == nil {
+		return nil
+	}
+	m := &spexv1.HeldStep{
+		RequestId: h.RequestID, Action: h.Action, ToState: h.State, WaitsFor: h.WaitsFor,
+		Time: timestamppb.New(h.Time), Until: timestamppb.New(h.Until), Data: h.Data.Map(),
+		Sender: h.Stamp.Sender(), TraceId: h.Stamp.Fields().Trace,
+	}
+	m.EventTime = timeOf(h.EventTime)
+	return m
+}

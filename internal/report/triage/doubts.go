@@ -1,0 +1,173 @@
+package triage
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// The kinds of internal parts, in which shards describe the present status of their instances. They travel as blind spots, but no user sees
+// them.
+const (
+	// stillUnchecked counts the existing instances that a blind spot is still about. Reason is the kind of that blind spot, Instances the
+	// number of instances that are certainly affected, and Total the number of further ones that may be.
+	stillUnchecked = "in_doubt"
+	// unrecorded counts overdue instances that an older Spex release has left without a finding. Rule is the overdue rule; for a timeout,
+	// Reason is the state instead. Count is the number of instances that certainly have no finding, and Total the number that may have
+	// none.
+	unrecorded = "unrecorded"
+)
+
+// byRecovery is the Text of a part that counts restored instances, if they come from the recovery of a shard and not from an ordinary
+// restore.
+const byRecovery = "recovery"
+
+// DoubtParts converts a shard's counts of instances that are unchecked, or overdue without a finding, to the internal parts that the shard
+// sends with its response. definition returns a version of a specification, the newest for 0, or nil.
+func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint64) *typesv1.Specification) (parts []*spexv1.BlindSpot) {
+	found := map[[4]string]*spexv1.BlindSpot{}
+	part := func(kind, spec, rule, reason string) *spexv1.BlindSpot {
+		name := [4]string{kind, spec, rule, reason}
+		if found[name] == nil {
+			found[name] = &spexv1.BlindSpot{Kind: kind, Spec: spec, Rule: rule, Reason: reason}
+			parts = append(parts, found[name])
+		}
+		return found[name]
+	}
+	part(stillUnchecked, "", "", "") // always present, so that HasDoubts can tell "none" from "not sent"
+	for _, d := range doubts {
+		doubt := func(kind, rule string, certain bool) {
+			switch {
+			case certain:
+				part(stillUnchecked, d.Spec, rule, kind).Instances += d.Instances
+			case d.Unknown:
+				part(stillUnchecked, d.Spec, rule, kind).Total += d.Instances
+			}
+		}
+		newest := definition(d.Spec, 0)
+		for _, r := range definition(d.Spec, d.Version).GetRules() {
+			if HasRule(newest, r) { // otherwise the blind spot OlderVersion counts these instances
+				doubt(RuleUnchecked, r.GetName(), slices.Contains(d.Unchecked, r.GetName()))
+			}
+		}
+		doubt(ImpossibleTime, "", d.ImpossibleTime)
+		if d.OrderUnknown {
+			doubt(OrderUnknown, "", true)
+		}
+		if d.Excused {
+			doubt(LacksStep, "", true)
+		}
+		if d.Adoption {
+			doubt(Adoption, "", true)
+		}
+		if d.Unseen {
+			doubt(Unseen, "", true)
+		}
+		if d.Restored {
+			doubt(Restored, "", true)
+			part(stillUnchecked, d.Spec, "", Restored).LastTime = Timestamp(d.RestoreTime)
+		}
+		if d.Restored && d.Recovered {
+			part(stillUnchecked, d.Spec, "", Restored).Text = byRecovery
+		}
+		for _, rule := range d.Unreported {
+			part(unrecorded, d.Spec, rule, "").Count += d.Instances
+		}
+		if d.TimeoutUnreported {
+			part(unrecorded, d.Spec, "", d.State).Count += d.Instances
+		} else if d.TimedOut {
+			part(unrecorded, d.Spec, "", d.State).Total += d.Instances
+		}
+	}
+	return parts
+}
+
+// HasDoubts reports whether the response of a shard says which instances are still unchecked, in the parts that DoubtParts makes. A shard
+// on an older Spex release does not send them.
+func HasDoubts(resp *spexv1.ListDeviationsResponse) bool {
+	return slices.ContainsFunc(resp.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return b.GetKind() == stillUnchecked })
+}
+
+// uncheckedCount counts the instances that a blind spot is certainly still about (instances), and those that it may be about (unknown).
+type uncheckedCount struct{ instances, unknown uint64 }
+
+func (f ListInput) uncheckedCountOf(b *spexv1.BlindSpot) (sum uncheckedCount) {
+	if b.Possible != nil {
+		return uncheckedCount{instances: b.Count - min(b.Count, f.goneOf(b))}
+	}
+	for _, part := range f.BlindSpots {
+		same := part.Reason == b.Kind && part.Spec == b.Spec && part.Rule == b.Rule
+		if part.Kind == stillUnchecked && same {
+			sum = uncheckedCount{sum.instances + part.Instances, sum.unknown + part.Total}
+		}
+	}
+	return sum
+}
+
+// restoredSpots returns one blind spot for the instances of a specification that may lack steps because they were running at a restore. It
+// returns nil if there are none, or if the restore is older than the time range of req.
+func (f ListInput) restoredSpots(spec string, req *spexv1.ListDeviationsRequest) []*spexv1.BlindSpot {
+	b := &spexv1.BlindSpot{Kind: Restored, Spec: spec, Where: "lacks_step"}
+	loss := "The restore at %s has lost the steps since its backup"
+	for _, part := range f.BlindSpots {
+		if part.Kind == stillUnchecked && part.Reason == Restored && part.Spec == spec {
+			b.Count += part.Instances
+			b.LastTime = Timestamp(max(nanos(b.LastTime), nanos(part.LastTime)))
+			if part.Text == byRecovery {
+				loss = "The recovery of a shard at %s may have lost steps"
+			}
+		}
+	}
+	if b.Count == 0 || nanos(b.LastTime) < nanos(req.GetSince()) {
+		return nil
+	}
+	b.Text = fmt.Sprintf(loss+": %s under way may lack a step.",
+		b.LastTime.AsTime().Format("2006-01-02 15:04:05Z"), wording.Count(b.Count, "instance"))
+	return []*spexv1.BlindSpot{b}
+}
+
+// hasEnded reports whether a blind spot is over because none of its instances is unchecked any more. That is never so if its cause keeps
+// recurring, or if req asks for a time range or for ended lines.
+func (f ListInput) hasEnded(b *spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) bool {
+	ofInstances := slices.Contains([]string{RuleUnchecked, Adoption, Unseen, ImpossibleTime, OrderUnknown, LacksStep}, b.Kind)
+	asksForThePast := req.GetWithEnded() || req.GetSince() != nil || req.GetUntil() != nil
+	if !ofInstances || asksForThePast || !f.KnowsDoubts {
+		return false
+	}
+	if f.pruningLossOf(b).recurs() || f.keepsHappening(b, checked) {
+		return false
+	}
+	sum := f.uncheckedCountOf(b)
+	return sum.unknown == 0 && sum.instances <= f.unsettledUnchecked(req, checked, RuleUnchecked, b.Spec, b.Rule).first
+}
+
+// unrecordedParts returns parts of deviations for the instances that are overdue but have no finding. recorded reports whether the
+// deviation with an id has any finding.
+func (f ListInput) unrecordedParts(recorded func(id string) bool) (parts []*spexv1.DeviationInfo) {
+	for _, b := range f.BlindSpots {
+		if b.Kind != unrecorded {
+			continue
+		}
+		d := Part(ledger.Key{Spec: b.Spec, Kind: ledger.Overdue, Rule: b.Rule})
+		if b.Rule == "" {
+			d = Part(ledger.Key{Spec: b.Spec, Kind: ledger.Timeout, Transition: model.Transition{From: b.Reason}})
+		}
+		d.Count, d.Explanation = b.Count, "These instances are overdue now. That began before their migration, or before an upgrade, so it has no time."
+		// A crowded index counts some instances without their states. A timeout finding in any state may belong to them.
+		underItsState := b.Rule == "" && b.Reason == "" && slices.ContainsFunc(f.Parts, func(p *spexv1.DeviationInfo) bool {
+			return p.Spec == b.Spec && p.Kind == Timeout && recorded(p.Id)
+		})
+		if !recorded(d.Id) && !underItsState {
+			d.Count += b.Total
+		}
+		if d.Count > 0 {
+			parts = append(parts, d)
+		}
+	}
+	return parts
+}

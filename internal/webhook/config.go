@@ -1,0 +1,189 @@
+package webhook
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/report/settle"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/webhook/digest"
+	"github.com/spexio/spex/internal/webhook/format"
+	"github.com/spexio/spex/internal/wire/protocol"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+const (
+	// DefaultEvery is the time between messages about something that goes on.
+	DefaultEvery = time.Hour
+	// MinEvery and MaxEvery bound Config.Every.
+	MinEvery, MaxEvery = time.Minute, 24 * time.Hour
+)
+
+// Config names the receiver, and what it is told. Without a URL nothing is sent.
+type Config struct {
+	// URL is the address of the receiver. With the format of Alertmanager it may have several, separated by commas.
+	URL string
+	// Format is one of format.Names.
+	Format string
+	// SecretFile has the secrets that sign the messages, one a line; "" means that messages are not signed. The file is
+	// read again for each message.
+	SecretFile string
+	// Every is the time between messages about something that goes on.
+	Every time.Duration
+	// Kinds, Namespaces and Specs select what is told; empty means all. Drills are told only if Specs names theirs.
+	Kinds, Namespaces, Specs []string
+	// Console is the address of the console, for links; "" means no links.
+	Console string
+	// Now is the clock of the cluster; nil means that of this machine, which may be off.
+	Now func() time.Time
+	// Deleted reports whether a version of a specification was deleted: nothing more is told about it. It may be nil.
+	Deleted func(fsm.SpecKey) bool
+	// Decisions, if set, takes the place of Deleted. Then known deviations are not told, and those that are back at once.
+	Decisions Decisions
+	// Transport sends the requests; nil means the network. For tests.
+	Transport http.RoundTripper
+}
+
+// Check returns an error that names the setting that is wrong.
+func (c *Config) Check() error {
+	if c.URL == "" {
+		if c.SecretFile != "" {
+			return errors.New("--notify-secret-file has no effect without --notify-url")
+		}
+		return nil
+	}
+	for _, address := range c.addresses() {
+		if err := checkURL(address); err != nil {
+			return fmt.Errorf("--notify-url: %w", err)
+		}
+	}
+	if c.Console != "" {
+		if err := checkURL(c.Console); err != nil {
+			return fmt.Errorf("--notify-console: %w", err)
+		}
+	}
+	if !slices.Contains(format.Names(), c.Format) {
+		return fmt.Errorf("--notify-format %q: use %s", c.Format, strings.Join(format.Names(), ", "))
+	}
+	for _, kind := range c.Kinds {
+		if !slices.Contains(digest.Kinds(), kind) {
+			return fmt.Errorf("--notify-kinds %q: use %s", kind, strings.Join(digest.Kinds(), ", "))
+		}
+	}
+	if c.Every < MinEvery || c.Every > MaxEvery {
+		return fmt.Errorf("--notify-every %s: use %s to %s", c.Every, MinEvery, MaxEvery)
+	}
+	if _, err := readSecrets(c.SecretFile); err != nil {
+		return fmt.Errorf("--notify-secret-file: %w", err)
+	}
+	return nil
+}
+
+// checkURL does not repeat the address in its errors: it may have a secret.
+func checkURL(address string) error {
+	u, err := url.Parse(address)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+		return errors.New("give an address that begins with https:// or http://")
+	}
+	return nil
+}
+
+// nextAddress finds a comma that separates addresses. Other commas may be part of a password or a query.
+var nextAddress = regexp.MustCompile(`\s*,\s*(\w+://)`)
+
+// addresses returns the addresses in URL.
+func (c *Config) addresses() []string {
+	if c.Format != format.Alertmanager {
+		return []string{c.URL}
+	}
+	return strings.Split(nextAddress.ReplaceAllString(c.URL, "\n$1"), "\n")
+}
+
+// host names the receivers for people.
+func (c *Config) host() string {
+	var hosts []string
+	for _, address := range c.addresses() {
+		hosts = append(hosts, hostOf(address))
+	}
+	return strings.Join(hosts, ", ")
+}
+
+// hostOf returns the part of an address that is no secret.
+func hostOf(address string) string {
+	u, err := url.Parse(address)
+	if err != nil {
+		return ""
+	}
+	return u.Host
+}
+
+func (c *Config) now() time.Time {
+	if c.Now == nil {
+		return time.Now()
+	}
+	return c.Now()
+}
+
+func (c *Config) rules() digest.Rules {
+	return digest.Rules{Every: c.Every, Kinds: c.Kinds, Namespaces: c.Namespaces, Specs: c.Specs, Resolves: c.Format == format.Alertmanager}
+}
+
+// Decisions says what people have decided about deviations.
+type Decisions interface {
+	// DeletedSince reports whether a version of a specification was deleted after a time.
+	DeletedSince(key fsm.SpecKey, at time.Time) bool
+	// StateOf returns the state that a report gives its deviation, and when that was decided. It also takes a report that has only
+	// a namespace, a specification and the id of a deviation.
+	StateOf(r *spexv1.Report, now time.Time) (state string, decided time.Time)
+}
+
+// clusterDecisions are Decisions that also know what holds for the whole cluster.
+type clusterDecisions interface {
+	SettleTime() time.Duration
+	FeatureLevel() uint32
+}
+
+// settleTime returns the age from which a finding may have settled.
+func (c *Config) settleTime() time.Duration {
+	if cluster, ok := c.Decisions.(clusterDecisions); ok {
+		return cluster.SettleTime()
+	}
+	return settle.Quiet
+}
+
+// ruleTitles are Decisions that know the descriptions of rules.
+type ruleTitles interface {
+	RuleTitle(key fsm.SpecKey, rule string) string
+}
+
+// ruleTitle returns the title of the rule of a message, or "". Every sender can read it in the catalog, so no topic keeps it.
+func (c *Config) ruleTitle(m *format.Message) string {
+	titles, ok := c.Decisions.(ruleTitles)
+	if !ok || m.Rule == "" {
+		return ""
+	}
+	return titles.RuleTitle(fsm.SpecKey{Namespace: m.Namespace, Name: m.Spec, Version: m.Version}, m.Rule)
+}
+
+// mutes reports whether nobody is told about what a version of a specification did at a time. id is that of the deviation, or "".
+func (c *Config) mutes(key fsm.SpecKey, id string, at time.Time) bool {
+	switch {
+	case key.Name == protocol.DrillSpec && !slices.Contains(c.Specs, key.Name):
+		return true
+	case c.Decisions == nil:
+		return key.Name != "" && c.Deleted != nil && c.Deleted(key)
+	case c.Decisions.DeletedSince(key, at):
+		return true
+	case id == "":
+		return false
+	}
+	state, _ := c.Decisions.StateOf(&spexv1.Report{Namespace: key.Namespace, Spec: key.Name, SpecVersion: key.Version, DeviationId: id}, c.now())
+	return state == triage.Known
+}

@@ -1,0 +1,174 @@
+package webhook
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/report/settle"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/webhook/digest"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Refused and dropped steps have no reports, and no report withdraws a possible deviation. So the sender reads their lines in the list of
+// each namespace.
+
+const (
+	// The pause between two readings is lossesEvery, or pausePerNamespace for each namespace if that is longer, up to settle.Longest.
+	lossesEvery, pausePerNamespace = 15 * time.Second, 250 * time.Millisecond
+)
+
+// namespaceLister is a Cluster whose lists can all be found.
+type namespaceLister interface {
+	lister
+	ListNamespaces(context.Context, *spexv1.ListNamespacesRequest) (*spexv1.ListNamespacesResponse, error)
+}
+
+// lineCounts has the counts of the lines of a namespace, by id.
+type lineCounts map[string]uint64
+
+// lossReader finds out which lines have grown. One goroutine owns it.
+type lossReader struct {
+	*Sender
+	from namespaceLister
+	// counts has the last reading of each namespace.
+	counts map[string]lineCounts
+	// outboxes is from the beginning of this reading, and earlier from that of the last one.
+	outboxes, earlier map[string]triage.Outboxes
+}
+
+// watchLosses sends the open lines about refused and dropped steps again and again, until ctx ends.
+func (s *Sender) watchLosses(ctx context.Context, c Cluster, to chan<- []digest.Loss) {
+	from, canAsk := c.(namespaceLister)
+	cluster, knowsLevel := s.cfg.Decisions.(clusterDecisions)
+	if !canAsk || !knowsLevel || !selects(s.cfg.Kinds, digest.NotChecked) {
+		return
+	}
+	r := lossReader{Sender: s, from: from}
+	for signal.Sleep(ctx, r.pause()) == nil {
+		if cluster.FeatureLevel() < feature.NotifyUnchecked {
+			continue
+		}
+		losses := r.readAll(ctx)
+		select {
+		case to <- losses:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func selects(names []string, name string) bool {
+	return len(names) == 0 || slices.Contains(names, name)
+}
+
+func (r *lossReader) pause() time.Duration {
+	return min(max(lossesEvery, time.Duration(len(r.counts))*pausePerNamespace), settle.Longest)
+}
+
+func (r *lossReader) readAll(ctx context.Context) (losses []digest.Loss) {
+	defer panics.Recover(func(p *panics.Panic) {
+		r.log.Error("looking for refused and dropped steps caused a panic; the node tries again", "error", p)
+	})
+	short, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	resp, err := r.from.ListNamespaces(short, &spexv1.ListNamespacesRequest{})
+	if err != nil {
+		r.log.Debug("could not list the namespaces for notifications; the node tries again", "error", err)
+		return nil
+	}
+	names := resp.GetWithoutSpecs()
+	for _, n := range resp.GetNamespaces() {
+		names = append(names, n.GetName())
+	}
+	r.earlier, r.outboxes = r.outboxes, r.cfg.outboxes(r.cfg.now())
+	counts := map[string]lineCounts{}
+	for _, name := range names {
+		if selects(r.cfg.Namespaces, name) && ctx.Err() == nil {
+			found, lines := r.read(ctx, name)
+			losses = append(losses, found...)
+			counts[name] = lines
+		}
+	}
+	r.counts = counts
+	return losses
+}
+
+// read returns the open lines of a namespace, and the counts to compare the next reading with.
+func (r *lossReader) read(ctx context.Context, namespace string) (losses []digest.Loss, counts lineCounts) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	before := r.counts[namespace]
+	list, err := r.from.ListDeviations(ctx, &spexv1.ListDeviationsRequest{
+		Namespace: namespace, Ids: []string{triage.NoID}, OnlyList: true, Limit: 1,
+		WithEnded:   true, // an instance may be deleted right after its possible deviation
+		Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Settling: settle.AwaitNone(),
+	})
+	if err != nil {
+		r.log.Debug("could not look for refused and dropped steps; the node tries again", "namespace", namespace, "error", err)
+		return nil, before
+	}
+	counts = lineCounts{}
+	if len(list.GetFailures()) > 0 { // the steps of a silent shard must not seem new when it responds again
+		maps.Copy(counts, before)
+	}
+	for _, line := range triage.AllBlindSpots(list) {
+		counts[line.GetId()] = max(counts[line.GetId()], line.GetCount())
+	}
+	for _, line := range list.GetBlindSpots() {
+		if !triage.IsNews(line) {
+			continue
+		}
+		if _, readBefore := before[line.GetId()]; awaitsSource(list, line, readBefore, r.cfg.now()) || r.awaitsRelay(namespace, line) {
+			if before != nil { // its steps are still new at the next reading
+				counts[line.GetId()] = before[line.GetId()]
+			}
+			continue
+		}
+		loss := digest.Loss{Namespace: namespace, Line: line}
+		if before != nil {
+			loss.Added = line.GetCount() - min(line.GetCount(), before[line.GetId()])
+		}
+		losses = append(losses, loss)
+	}
+	return losses, counts
+}
+
+// awaitsRelay reports whether a possible deviation grows while an outbox stands still. The list cannot leave out all of its new instances.
+func (r *lossReader) awaitsRelay(namespace string, line *spexv1.BlindSpot) bool {
+	until := r.outboxes[namespace].Until(line.GetSpec())
+	stands := until != math.MaxInt64 && until == r.earlier[namespace].Until(line.GetSpec())
+	return stands && line.GetPossible() != nil && line.GetLastTime() == nil
+}
+
+// awaitsSource reports whether the steps of a line may only wait for beginnings that a source brings late. A new line waits for
+// one more reading, since a source may have caught up just now.
+func awaitsSource(list *spexv1.ListDeviationsResponse, line *spexv1.BlindSpot, readBefore bool, now time.Time) bool {
+	if line.GetReason() != ledger.Refused(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND).String() {
+		return false
+	}
+	hasSource := slices.ContainsFunc(list.GetAccounts(), func(a *spexv1.Account) bool { return ledger.SourceOf(a.GetReporter()) != "" })
+	behind := slices.ContainsFunc(list.GetBlindSpots(), func(b *spexv1.BlindSpot) bool {
+		return b.GetKind() == triage.SourceBehind && now.Sub(b.GetSince().AsTime()) < settle.Longest
+	})
+	return behind || hasSource && !readBefore
+}
+
+// takeLosses gives lines to the digest, unless nobody is told about them.
+func (w *session) takeLosses(losses []digest.Loss) {
+	now := w.cfg.now()
+	for _, l := range losses {
+		muted := w.cfg.mutes(fsm.SpecKey{Namespace: l.Namespace, Name: l.Line.GetSpec()}, l.Line.GetId(), now)
+		if !muted && w.digest.TakeLoss(l, now) {
+			w.keepWithin(now, keepEvery)
+		}
+	}
+}

@@ -1,0 +1,93 @@
+package webhook
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/report/settle"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/webhook/digest"
+	"github.com/spexio/spex/internal/webhook/format"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// dropping is a cluster whose clients drop a step between any two readings of its list.
+type dropping struct {
+	Cluster
+	level   uint32
+	dropped atomic.Uint64
+}
+
+func (d *dropping) FeatureLevel() uint32                     { return d.level }
+func (d *dropping) SettleTime() time.Duration                { return settle.Quiet }
+func (d *dropping) DeletedSince(fsm.SpecKey, time.Time) bool { return false }
+
+func (d *dropping) StateOf(*spexv1.Report, time.Time) (string, time.Time) {
+	return triage.Open, time.Time{}
+}
+
+func (d *dropping) ListNamespaces(context.Context, *spexv1.ListNamespacesRequest) (*spexv1.ListNamespacesResponse, error) {
+	return &spexv1.ListNamespacesResponse{WithoutSpecs: []string{"shop"}}, nil
+}
+
+func (d *dropping) ListDeviations(_ context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
+	if !req.GetWithEnded() {
+		return nil, errors.New("this list would lack the possible deviations of deleted instances")
+	}
+	n := d.dropped.Add(1)
+	spots := []*spexv1.BlindSpot{
+		{Id: "abc", Kind: triage.Dropped, Count: n, Text: "Clients have dropped steps."}, {Id: "def", Kind: triage.Pending, Count: n},
+	}
+	triage.CompleteRows(spots)
+	return &spexv1.ListDeviationsResponse{BlindSpots: spots}, nil
+}
+
+// digestOfAMinute returns a digest with the losses of the first minute.
+func (d *dropping) digestOfAMinute(t *testing.T) *digest.Digest {
+	cfg := Config{URL: "http://receiver.test", Every: time.Hour, Decisions: d}
+	w := session{Sender: New(cfg, Identity{}, slog.New(slog.DiscardHandler)), digest: digest.New(cfg.rules(), nil)}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute+time.Second)
+	defer cancel()
+	found := make(chan []digest.Loss, 10)
+	w.watchLosses(ctx, d, found)
+	close(found)
+	for losses := range found {
+		w.takeLosses(losses)
+	}
+	w.digest.Compose(time.Now())
+	return w.digest
+}
+
+func TestDroppedStepsInEveryFormat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if early := (&dropping{level: feature.NotifyUnchecked - 1}).digestOfAMinute(t).Waiting(); len(early) > 0 {
+			t.Errorf("a sender of an earlier release may get %v", early)
+		}
+		topics := (&dropping{level: feature.NotifyUnchecked}).digestOfAMinute(t).Waiting()
+		if len(topics) != 1 {
+			t.Fatalf("the topics are %v", topics)
+		}
+		for name, want := range map[string]string{
+			format.CloudEvents: "spex.not_checked", format.Slack: "*Not everything was checked in the namespace shop*",
+			format.Alertmanager: `"SpexStepsNotChecked","cluster":"","line":"abc"`,
+		} {
+			var f format.Sender
+			body, err := f.Encode(name, f.About(topics[0]), time.Now())
+			const text = "Clients have dropped steps. Send the missing steps. " +
+				"Find the dropped steps in the logs of your services, and send them again. New: 3."
+			for _, want := range []string{want, text, "spex deviations abc --namespace shop"} {
+				if !strings.Contains(string(body.Data), want) {
+					t.Errorf("%s lacks %s: %v", body.Data, want, err)
+				}
+			}
+		}
+	})
+}

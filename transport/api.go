@@ -1,0 +1,312 @@
+package transport
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/reflection"
+
+	"github.com/spexio/spex/internal/auth/guard"
+	"github.com/spexio/spex/internal/wire/direct"
+	"github.com/spexio/spex/internal/wire/frames"
+	"github.com/spexio/spex/internal/wire/inflight"
+	"github.com/spexio/spex/internal/wire/protocol"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/transport/internal/clocks"
+)
+
+// Backend is what the public API serves: a node of a cluster.
+//
+// The API server checks and completes every request before it calls the Backend: all fields are
+// within their limits, the namespace is never empty, steps, initialisations and deletions have a
+// request id, a consistency is LINEARIZABLE or STALE, and page sizes and limits are set. The
+// context has a deadline, the caller's name (callctx.Principal) and its trace (callctx.TraceFrom).
+// The Backend owns the request and may keep or change it.
+//
+// Methods are called concurrently and must return soon after ctx is done. For every failure that
+// has a reason they return an *fsm.Error. The server logs any other error, unless it comes from the
+// context, and answers it as REASON_INTERNAL. An answer must stay below MaxResponseBytes: pages end
+// early rather than exceed it.
+type Backend interface {
+	InitInstance(ctx context.Context, req *spexv1.InitInstanceRequest) (*spexv1.StepResponse, error)
+	MockInstance(ctx context.Context, req *spexv1.MockInstanceRequest) (*spexv1.StepResponse, error)
+	// Transitions applies 1 to spec.MaxBatch steps, and returns one result for each, in the order
+	// of the steps. It applies the steps of one instance in their order. After one of them failed,
+	// the later ones of that instance are not applied and get an error with NotApplied. Instances
+	// do not affect each other. A result may leave its request_id empty.
+	Transitions(ctx context.Context, steps []*spexv1.TransitionRequest) []*spexv1.TransitionResult
+	GetInstance(ctx context.Context, req *spexv1.GetInstanceRequest) (*spexv1.GetInstanceResponse, error)
+	GetHistory(ctx context.Context, req *spexv1.GetHistoryRequest) (*spexv1.GetHistoryResponse, error)
+	ListInstances(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error)
+	DeleteInstance(ctx context.Context, req *spexv1.DeleteInstanceRequest) (*spexv1.DeleteInstanceResponse, error)
+	// DeleteMatching receives a request whose field Where is not empty. Like ListInstances, it
+	// compiles the expression in this field itself.
+	DeleteMatching(ctx context.Context, req *spexv1.DeleteMatchingRequest) (*spexv1.DeleteMatchingResponse, error)
+
+	// ApplySpecification receives a specification that spec.FromProto accepts, in canonical form.
+	ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error)
+	// GetSpecification returns a version of a specification, and the number of that version.
+	// Version 0 means the newest.
+	GetSpecification(ctx context.Context, namespace, name string, version uint64) (*typesv1.Specification, uint64, error)
+	ListSpecifications(ctx context.Context, req *spexv1.ListSpecificationsRequest) (*spexv1.ListSpecificationsResponse, error)
+	DeleteSpecification(ctx context.Context, req *spexv1.DeleteSpecificationRequest) (*spexv1.DeleteSpecificationResponse, error)
+
+	ListModels(ctx context.Context, req *spexv1.ListModelsRequest) (*spexv1.ListModelsResponse, error)
+	// ReadModel returns the whole model of a version of a specification, where 0 means the newest.
+	// Its transitions are sorted, and their activity is in the same order.
+	ReadModel(ctx context.Context, req *spexv1.GetModelRequest) (*spexv1.GetModelResponse, error)
+	// TakeModel imports a model. It receives all transitions of the import at once: at most
+	// spec.MaxModelTransitions, with valid names, perhaps with repetitions.
+	TakeModel(ctx context.Context, req *spexv1.ImportModelRequest) (*spexv1.ImportModelResponse, error)
+	SealModel(ctx context.Context, req *spexv1.SealModelRequest) (*spexv1.SealModelResponse, error)
+	LearnModel(ctx context.Context, req *spexv1.LearnModelRequest) (*spexv1.LearnModelResponse, error)
+	ListDeviations(ctx context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error)
+	// AcceptDeviations and RejectDeviations receive 1 to api.MaxReviewed transitions with valid
+	// names.
+	AcceptDeviations(ctx context.Context, req *spexv1.AcceptDeviationsRequest) (*spexv1.AcceptDeviationsResponse, error)
+	RejectDeviations(ctx context.Context, req *spexv1.RejectDeviationsRequest) (*spexv1.RejectDeviationsResponse, error)
+	ListModelHistory(ctx context.Context, req *spexv1.ListModelHistoryRequest) (*spexv1.ListModelHistoryResponse, error)
+
+	// Watch sends the reports of all shards until ctx ends or send fails, and
+	// returns why. It must not call send concurrently.
+	Watch(ctx context.Context, req *spexv1.WatchRequest, send func(*spexv1.WatchResponse) error) error
+
+	Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv1.GetStatusResponse, error)
+	Settings(ctx context.Context, req *spexv1.GetSettingsRequest) (*spexv1.GetSettingsResponse, error)
+	// ChangeSettings receives at least one setting, and all are within their bounds.
+	ChangeSettings(ctx context.Context, req *spexv1.ChangeSettingsRequest) (*spexv1.ChangeSettingsResponse, error)
+	GetPlan(ctx context.Context, req *spexv1.GetPlanRequest) (*spexv1.GetPlanResponse, error)
+	// SetNodeState receives the name of a node, and a valid state.
+	SetNodeState(ctx context.Context, req *spexv1.SetNodeStateRequest) (*spexv1.SetNodeStateResponse, error)
+	// SetPlacement receives at least one change, within its bounds.
+	SetPlacement(ctx context.Context, req *spexv1.SetPlacementRequest) (*spexv1.SetPlacementResponse, error)
+	// Transfer receives the number of a shard, at most ring.MaxShards, or 0 for the catalog. It may
+	// also receive the id or the name of a node.
+	Transfer(ctx context.Context, req *spexv1.TransferLeadershipRequest) (*spexv1.TransferLeadershipResponse, error)
+	FinishUpgrade(ctx context.Context, req *spexv1.FinishUpgradeRequest) (*spexv1.FinishUpgradeResponse, error)
+	// SendTestNotification receives the name of a node, or "".
+	SendTestNotification(ctx context.Context, req *spexv1.SendTestNotificationRequest) (*spexv1.SendTestNotificationResponse, error)
+	// CreateToken, RevokeToken and ListChanges receive what the checks of package api accept.
+	CreateToken(ctx context.Context, req *spexv1.CreateTokenRequest) (*spexv1.CreateTokenResponse, error)
+	ListTokens(ctx context.Context, req *spexv1.ListTokensRequest) (*spexv1.ListTokensResponse, error)
+	RevokeToken(ctx context.Context, req *spexv1.RevokeTokenRequest) (*spexv1.RevokeTokenResponse, error)
+	ListChanges(ctx context.Context, req *spexv1.ListChangesRequest) (*spexv1.ListChangesResponse, error)
+	Backups
+	// Version returns the release of this node. It does no I/O.
+	Version() *spexv1.GetVersionResponse
+}
+
+// Defaults of APIOptions.
+const (
+	DefaultMaxTimeout     = 60 * time.Second
+	DefaultMaxSealTimeout = 5 * time.Minute
+	DefaultStreamWindow   = 256
+	DefaultStreamCalls    = 16
+)
+
+// MaxConnectionCalls bounds the concurrent calls of one client connection.
+const MaxConnectionCalls = 4096
+
+// The windows of flow control for clients, in bytes.
+const apiStreamWindow, apiConnWindow = 1 << 20, 4 << 20
+
+// APIOptions configures NewAPIServer. The zero value is valid.
+type APIOptions struct {
+	// Authenticator identifies the caller. By default every caller is admitted under the name
+	// guard.Anonymous. Health checks are not authenticated.
+	Authenticator Authenticator
+	// Logger receives internal errors and panics. Default: nothing is logged.
+	Logger *slog.Logger
+	// Metrics registers the metrics of the API. Default: they are not registered.
+	Metrics prometheus.Registerer
+	// Lifecycle answers whether the node serves, and stops streams when the node drains. Default: a
+	// Lifecycle that serves from the start.
+	Lifecycle *Lifecycle
+
+	// DefaultTimeout is the deadline of calls that have none. Default DefaultRequestTimeout.
+	DefaultTimeout time.Duration
+	// MaxTimeout caps the deadlines that callers set. Default DefaultMaxTimeout.
+	MaxTimeout time.Duration
+	// MaxSealTimeout is the cap for SealModel, which waits for every shard.
+	// Default DefaultMaxSealTimeout.
+	MaxSealTimeout time.Duration
+
+	// Trace adds the trace of a call that the metadata of the call does not name; see callctx.WithTrace. It may be nil.
+	Trace func(context.Context) context.Context
+
+	// SlowRequest is how long a request may take before a line in the log says where its time went.
+	// Default DefaultSlowRequest; negative: never.
+	SlowRequest time.Duration
+	// DeferSteps lets steps for which nobody waits be deferred for up to 100 ms, so that many share a log entry.
+	DeferSteps bool
+	// StreamWindow is how many steps of one TransitionStream may be unanswered
+	// before the server stops reading. Default DefaultStreamWindow.
+	StreamWindow int
+	// StreamCalls is how many Backend.Transitions calls of one TransitionStream may be under way.
+	// Steps that arrive meanwhile go into the next call. Default DefaultStreamCalls.
+	StreamCalls int
+
+	// NewRequestID creates the ids of requests that have none. It must return UUIDv7s and be safe
+	// for concurrent use. Default uuid.NewV7.
+	NewRequestID func() (string, error)
+	// Now is the clock of the latency metrics. Default time.Now.
+	Now func() time.Time
+	// ClusterTime returns the time by which the wrong clocks of callers are corrected, or false while the node cannot vouch for it.
+	// Default: no clock is corrected.
+	ClusterTime func() (time.Time, bool)
+	// ServerOptions are passed to gRPC unchanged, for example for transport credentials.
+	ServerOptions []grpc.ServerOption
+	// AdmitFirst leaves a unary request encoded until its caller is admitted, so that a stranger cannot have one decoded.
+	// Do not combine it with grpc.UnaryInterceptor in ServerOptions: that interceptor would see empty requests.
+	AdmitFirst bool
+	// Interceptors surround the unary calls of admitted callers, also those of InProcess.
+	Interceptors []grpc.UnaryServerInterceptor
+	// InProcess, if set, gets the methods that record steps: the HTTP front of a server calls them without gRPC.
+	InProcess *direct.Conn
+	// Budget, if set, bounds the bytes of the requests under way. Unary requests count only with AdmitFirst.
+	Budget *inflight.Budget
+}
+
+func (o APIOptions) withDefaults() APIOptions {
+	if o.Authenticator == nil {
+		o.Authenticator = (*guard.Guard)(nil)
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Lifecycle == nil {
+		o.Lifecycle = NewLifecycle()
+		o.Lifecycle.SetServing(true)
+	}
+	if o.DefaultTimeout <= 0 {
+		o.DefaultTimeout = DefaultRequestTimeout
+	}
+	if o.MaxTimeout <= 0 {
+		o.MaxTimeout = DefaultMaxTimeout
+	}
+	if o.MaxSealTimeout <= 0 {
+		o.MaxSealTimeout = DefaultMaxSealTimeout
+	}
+	if o.SlowRequest == 0 {
+		o.SlowRequest = DefaultSlowRequest
+	}
+	if o.StreamWindow <= 0 {
+		o.StreamWindow = DefaultStreamWindow
+	}
+	if o.StreamCalls <= 0 {
+		o.StreamCalls = DefaultStreamCalls
+	}
+	if o.NewRequestID == nil {
+		o.NewRequestID = newUUIDv7
+	}
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.ClusterTime == nil {
+		o.ClusterTime = func() (time.Time, bool) { return time.Time{}, false }
+	}
+	return o
+}
+
+func newUUIDv7() (string, error) {
+	id, err := uuid.NewV7()
+	return id.String(), err
+}
+
+// apiServer implements the services of spex.v1 on a Backend. It is safe for concurrent
+// use.
+type apiServer struct {
+	spexv1.UnimplementedInstanceServiceServer
+	spexv1.UnimplementedSpecificationServiceServer
+	spexv1.UnimplementedModelServiceServer
+	spexv1.UnimplementedClusterServiceServer
+	spexv1.UnimplementedAccessServiceServer
+	spexv1.UnimplementedFlushServiceServer
+
+	backend Backend
+	opts    APIOptions
+	metrics *apiMetrics
+	slow    *slowRequests
+	crowd   crowd
+	clocks  *clocks.Callers
+	// calls and watches count what is under way.
+	calls, watches places
+	// graphs has an element for each graph that is being drawn.
+	graphs chan struct{}
+}
+
+// NewAPIServer returns a gRPC server with the public API of backend, health checks and reflection.
+// The caller serves it on a listener. To stop it, the caller calls, in this order: Lifecycle.Drain,
+// GracefulStop within the time it has, Stop, and Lifecycle.Wait.
+func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
+	opts = opts.withDefaults()
+	s := &apiServer{backend: backend, opts: opts, metrics: newAPIMetrics(opts.Metrics), slow: &slowRequests{limit: opts.SlowRequest, logger: opts.Logger}, graphs: make(chan struct{}, maxGraphs)}
+	s.clocks = clocks.New(opts.Logger)
+	unary := append([]grpc.UnaryServerInterceptor{s.interceptUnary}, opts.Interceptors...)
+	if c := opts.InProcess; c != nil {
+		c.Addr, c.MaxRequest = guard.InProcess{}, MaxRequestBytes
+		c.Admission, c.Unreadable = s.admitEarly, s.countUnreadable
+		direct.Handle(c, spexv1.InstanceService_InitInstance_FullMethodName, s.InitInstance, unary)
+		direct.Handle(c, spexv1.InstanceService_Transition_FullMethodName, s.Transition, unary)
+		direct.Handle(c, spexv1.InstanceService_TransitionBatch_FullMethodName, s.TransitionBatch, unary)
+	}
+	server := countingRegistrar{admitFirst: opts.AdmitFirst, Server: grpc.NewServer(append([]grpc.ServerOption{
+		grpc.ChainUnaryInterceptor(unary...),
+		grpc.ChainStreamInterceptor(s.countStreams, s.interceptStream),
+		grpc.KeepaliveParams(ServerKeepalive()),
+		grpc.KeepaliveEnforcementPolicy(ServerKeepalivePolicy()),
+		grpc.MaxRecvMsgSize(MaxRequestBytes),
+		grpc.MaxSendMsgSize(MaxResponseBytes),
+		grpc.MaxConcurrentStreams(MaxConnectionCalls),
+		// With windows that adapt, gRPC answers most messages with a ping.
+		grpc.StaticStreamWindowSize(apiStreamWindow), grpc.StaticConnWindowSize(apiConnWindow),
+		grpc.WaitForHandlers(true),
+		grpc.ForceServerCodecV2(guardedCodec{frames.Codec, s.panicked}),
+	}, opts.ServerOptions...)...)}
+	server.RegisterService(protocol.StrictInstanceService(), s)
+	spexv1.RegisterFlushServiceServer(server, s)
+	spexv1.RegisterSpecificationServiceServer(server, s)
+	spexv1.RegisterModelServiceServer(server, s)
+	spexv1.RegisterClusterServiceServer(server, s)
+	spexv1.RegisterWatchServiceServer(server, &watchServer{api: s})
+	spexv1.RegisterAccessServiceServer(server, s)
+	spexv1.RegisterBackupServiceServer(server, &backupServer{backend: backend})
+	if migrations, ok := backend.(Migrations); ok {
+		spexv1.RegisterMigrationServiceServer(server, &migrationServer{backend: migrations})
+	}
+	if changer, ok := backend.(rollouts); ok {
+		spexv1.RegisterRolloutServiceServer(server, &rolloutServer{backend: changer})
+	}
+	if shards, ok := backend.(Shards); ok {
+		spexv1.RegisterShardServiceServer(server, &shardServer{backend: shards})
+	}
+	if counts, ok := backend.(Counts); ok {
+		spexv1.RegisterCountServiceServer(server, &countServer{backend: counts})
+	}
+	if triage, ok := backend.(Triage); ok {
+		both := &triageServer{backend: triage}
+		spexv1.RegisterTriageServiceServer(server, both)
+		spexv1.RegisterNamespaceServiceServer(server, both)
+	}
+	if diagnoses, ok := backend.(Diagnoses); ok {
+		spexv1.RegisterDiagnosisServiceServer(server, &diagnosisServer{backend: diagnoses})
+	}
+	if sources, ok := backend.(Sources); ok {
+		spexv1.RegisterSourceServiceServer(server, &sourceServer{backend: sources})
+	}
+	if relayed, ok := backend.(outboxes); ok {
+		spexv1.RegisterOutboxServiceServer(server, &outboxServer{backend: relayed})
+	}
+	if erasures, ok := backend.(Erasures); ok {
+		spexv1.RegisterErasureServiceServer(server, &erasureServer{backend: erasures})
+	}
+	healthpb.RegisterHealthServer(server, explainedHealth{opts.Lifecycle.health, opts.Lifecycle})
+	reflection.Register(server)
+	return server.Server
+}
