@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/accounts"
 	"github.com/spexio/spex/internal/node/batch"
@@ -51,7 +51,7 @@ func (n *Node) storeMark(ctx context.Context, mark *statev1.RefuseStep) error {
 		mark.TimeUnknown = false
 	}
 	req := &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_MissingStep{MissingStep: mark}}
-	_, err := n.router.OnInstance(ctx, fsm.KeyOf(mark.GetStep().GetKey()), false, req)
+	_, err := n.router.OnInstance(ctx, machine.KeyOf(mark.GetStep().GetKey()), false, req)
 	return err
 }
 

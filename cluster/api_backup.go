@@ -8,11 +8,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/cluster/internal/route"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/shardparts"
 	"github.com/spexio/spex/internal/node/states"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -62,7 +63,7 @@ func (n *Node) placementOf(ctx context.Context, id uint32) (*statev1.ShardPlacem
 	if p := n.catalog.machine.Placement(id); p != nil {
 		return p, nil
 	}
-	return nil, fsm.Errorf(invalidArgument, "there is no shard %d", id)
+	return nil, refusal.Errorf(invalidArgument, "there is no shard %d", id)
 }
 
 // readShard sends the snapshot of a shard. A follower that is up to date sends it if there is one, since the leader has
@@ -102,7 +103,7 @@ func (n *Node) PeerReadState(ctx context.Context, req *peerv1.ReadStateRequest, 
 
 // RecordBackup records a complete backup in the catalog. A time from a clock that is ahead would hide that later backups fail.
 func (n *Node) RecordBackup(ctx context.Context, req *spexv1.RecordBackupRequest) (*spexv1.RecordBackupResponse, error) {
-	if n.catalog.machine.Cluster().FeatureLevel < fsm.LevelRestore {
+	if n.catalog.machine.Cluster().FeatureLevel < feature.Restore {
 		return &spexv1.RecordBackupResponse{}, nil
 	}
 	began := min(req.GetBeganAt().AsTime().UnixNano(), n.clock.Now().UnixNano())
@@ -123,7 +124,7 @@ func (n *Node) LastBackup() (at time.Time) {
 }
 
 // checkBackupRole refuses the role backup while nodes of an earlier release may be there: they would halt at it.
-func checkBackupRole(c fsm.Cluster, grants []*typesv1.Grant) error {
+func checkBackupRole(c catalog.Cluster, grants []*typesv1.Grant) error {
 	if c.FeatureLevel < feature.BackupRole && slices.ContainsFunc(grants, func(g *typesv1.Grant) bool { return g.GetRole() == auth.Backup }) {
 		return feature.Refusal("the role backup needs", feature.BackupRole, c.FeatureLevel, "finish the upgrade first, or grant operator")
 	}
@@ -168,7 +169,7 @@ func (n *Node) checkNoInstances(ctx context.Context) error {
 			return unavailable("shard %d has no leader: see `spex cluster status`, and try again", s.GetId())
 		}
 		if s.GetInstances() > 0 {
-			return fsm.Errorf(invalidArgument,
+			return refusal.Errorf(invalidArgument,
 				"the cluster is not fresh: it has instances. Restore into a new cluster, whose servers begin with empty data directories and --await-restore")
 		}
 	}
@@ -200,7 +201,7 @@ func (n *Node) Restore(ctx context.Context, req *spexv1.RestoreRequest) (*spexv1
 	ask := &peerv1.ProposeRequest{Target: &peerv1.Target{Group: shard}, Command: cmd}
 	done, err := onLeader(ctx, n, shard, route.Writes, ask, n.Propose, n.cfg.Peers.Propose)
 	if err == nil && done.GetError() != nil {
-		err = fsm.ErrorFromDetail(done.GetError())
+		err = refusal.FromDetail(done.GetError())
 	}
 	return resp, err
 }

@@ -3,14 +3,15 @@ package cluster
 import (
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/auth"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 func TestBackupRoleWaitsForTheUpgrade(t *testing.T) {
-	mixed, grants := fsm.Cluster{FeatureLevel: 5}, []*typesv1.Grant{{Role: auth.Operator}, {Role: auth.Backup}}
-	if err := checkBackupRole(mixed, grants); fsm.ReasonOf(err) != typesv1.Reason_REASON_FEATURE_LEVEL {
+	mixed, grants := catalog.Cluster{FeatureLevel: 5}, []*typesv1.Grant{{Role: auth.Operator}, {Role: auth.Backup}}
+	if err := checkBackupRole(mixed, grants); refusal.ReasonOf(err) != typesv1.Reason_REASON_FEATURE_LEVEL {
 		t.Errorf("the role backup: %v", err)
 	}
 	if err := checkBackupRole(mixed, grants[:1]); err != nil {

@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -31,7 +31,7 @@ func (n *Node) DeleteSpecification(ctx context.Context, req *spexv1.DeleteSpecif
 	res, err := n.catalog.publish(ctx, &statev1.Command{Kind: &statev1.Command_DeleteSpecification{DeleteSpecification: &statev1.DeleteSpecification{
 		Namespace: req.GetNamespace(), Name: req.GetName(),
 	}}})
-	if fsm.ReasonOf(err) == typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND {
+	if refusal.ReasonOf(err) == typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND {
 		// newestSpec found the specification above, so an earlier attempt of this call, or
 		// another client, has deleted it in the meantime.
 		if err := n.catalog.refresh(ctx); err != nil {

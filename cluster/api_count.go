@@ -5,8 +5,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -26,7 +26,7 @@ func (n *Node) CountInstances(ctx context.Context, req *spexv1.CountInstancesReq
 	var counts []*spexv1.CountInstancesResponse
 	var failures []*spexv1.ShardFailure
 	for _, a := range n.router.OnAll(ctx, stale(req.GetConsistency()), ask) {
-		switch reason := fsm.ReasonOf(a.Err); {
+		switch reason := refusal.ReasonOf(a.Err); {
 		case a.Err == nil:
 			counts = append(counts, a.Resp.GetCount())
 		case reason == typesv1.Reason_REASON_LIMIT_EXCEEDED:
@@ -51,7 +51,7 @@ func (r *replica) serveCount(ctx context.Context, req *spexv1.CountInstancesRequ
 	}
 	resp, err := r.reader(ctx, req.GetNamespace()).Count(req, info)
 	if proto.Size(resp) > maxAnswerBytes {
-		return nil, fsm.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the instances of shard %d are in more states than one response has room for: ask for one specification", r.id)
+		return nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the instances of shard %d are in more states than one response has room for: ask for one specification", r.id)
 	}
 	return resp, err
 }

@@ -29,7 +29,7 @@ func (n *Node) ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest
 }
 
 // needImpact asks the leader of the catalog only if this node knows a lower level, so that a diagnosis works without that leader.
-func (c *catalog) needImpact(ctx context.Context) error {
+func (c *catalogReplica) needImpact(ctx context.Context) error {
 	if c.machine.Cluster().FeatureLevel >= feature.Impact {
 		return nil
 	}

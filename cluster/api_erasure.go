@@ -6,12 +6,12 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -53,10 +53,10 @@ func (n *Node) EraseInstances(ctx context.Context, req *spexv1.EraseInstancesReq
 // belong to none.
 func (n *Node) mayErase(ctx context.Context, namespace string) error {
 	if callctx.LimitsFrom(ctx).In(namespace) != nil {
-		return fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED,
+		return refusal.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED,
 			"an erasure needs the grant owner:%s for the whole namespace, and the caller owns only some specifications. An admin gives grants with `spex token create`", namespace)
 	}
-	return n.catalog.needLevel(ctx, fsm.LevelErasure, "an erasure")
+	return n.catalog.needLevel(ctx, feature.Erasure, "an erasure")
 }
 
 // findByID selects all identifiers of a request. It reads them only to tell the caller which have no instance.
@@ -76,7 +76,7 @@ func (n *Node) findByID(ctx context.Context, req *spexv1.EraseInstancesRequest) 
 		switch {
 		case errs[i] == nil:
 			resp.Matched++
-		case fsm.ReasonOf(errs[i]) == typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND:
+		case refusal.ReasonOf(errs[i]) == typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND:
 			resp.Absent = append(resp.Absent, id)
 		default:
 			return nil, nil, errs[i]
@@ -118,7 +118,7 @@ func (n *Node) GetErasure(ctx context.Context, req *spexv1.GetErasureRequest) (*
 		}
 	}
 	if resp.Erasure = cmp.Or(req.GetErasure(), newest); resp.Erasure > newest {
-		return nil, fsm.Errorf(invalidArgument, "this cluster has no erasure %d: leave the number out for the newest one", resp.Erasure)
+		return nil, refusal.Errorf(invalidArgument, "this cluster has no erasure %d: leave the number out for the newest one", resp.Erasure)
 	}
 	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
 	defer cancel()

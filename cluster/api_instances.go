@@ -5,9 +5,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -40,7 +41,7 @@ type keyed interface {
 	GetId() string
 }
 
-func keyOf(req keyed) fsm.Key { return fsm.Key{Namespace: req.GetNamespace(), ID: req.GetId()} }
+func keyOf(req keyed) machine.Key { return machine.Key{Namespace: req.GetNamespace(), ID: req.GetId()} }
 
 // beginning is a request that begins an instance, such as InitInstance.
 type beginning interface {
@@ -74,7 +75,7 @@ func (n *Node) beginInstance(ctx context.Context, req beginning, forward func(ve
 		version, refused := n.catalog.machine.VersionForNew(req.GetNamespace(), req.GetSpec(), req.GetSpecVersion())
 		if current || refused == "" {
 			resp, err := n.router.OnInstance(ctx, keyOf(req), false, forward(version, refused))
-			behind := req.GetSpecVersion() == 0 && fsm.ReasonOf(err) == typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND
+			behind := req.GetSpecVersion() == 0 && refusal.ReasonOf(err) == typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND
 			if current || !behind {
 				return resp.GetInit(), err
 			}

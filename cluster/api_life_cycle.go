@@ -4,7 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/internal/wire/callctx"
@@ -37,16 +38,16 @@ func (n *Node) service() *models.Service {
 		SealTimeout: func(ctx context.Context) time.Duration {
 			return min(sealTimeout, callctx.Share(ctx, 9, 10, sealTimeout))
 		},
-		StillSealing: func(key fsm.SpecKey, refusal, failure error) error {
+		StillSealing: func(key machine.SpecKey, refusal, failure error) error {
 			n.log.Warn("the seal was refused, but the model could not be set back to learning: it may stay in the mode sealing until the deadline of the seal, or until `spex model learn`", "spec", key.Name, "error", failure)
 			return refusal
 		},
-		Gather: func(ctx context.Context, key fsm.SpecKey, series bool) (api.Counts, []*spexv1.ShardFailure, error) {
+		Gather: func(ctx context.Context, key machine.SpecKey, series bool) (api.Counts, []*spexv1.ShardFailure, error) {
 			return n.gatherModels(ctx, &peerv1.ReadModelsRequest{Namespace: key.Namespace, Spec: key.Name, Series: series})
 		},
 		Deviations: n.ListDeviations, DeviatingSteps: n.deviatingSteps, CheckContext: n.checkContext,
-		Equivalent: func(ctx context.Context, v fsm.SpecView) *bool { return n.judge.Equivalent(ctx, c.machine, v) },
-		Compare: func(ctx context.Context, v fsm.SpecView, list []*typesv1.Transition) (before, after *api.Comparison, err error) {
+		Equivalent: func(ctx context.Context, v catalog.SpecView) *bool { return n.judge.Equivalent(ctx, c.machine, v) },
+		Compare: func(ctx context.Context, v catalog.SpecView, list []*typesv1.Transition) (before, after *api.Comparison, err error) {
 			ctx, cancel := n.checkContext(ctx)
 			defer cancel()
 			return n.judge.CompareAccepted(ctx, c.machine, v, list)

@@ -6,10 +6,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -96,7 +96,7 @@ func shardFailure(id uint32, err error) *spexv1.ShardFailure {
 
 // olderNode returns the error for a shard whose answer shows that its node does not know a request.
 func olderNode(id uint32, what string) error {
-	return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "a node of shard %d cannot %s: it runs an older release", id, what)
+	return refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "a node of shard %d cannot %s: it runs an older release", id, what)
 }
 
 // serveList returns one page of this shard. The token is that of api.Reader.List.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -24,7 +24,7 @@ func (n *Node) SetMemo(ctx context.Context, req *spexv1.SetMemoRequest) (*spexv1
 	}
 	for _, m := range append(kept, next) {
 		if name := deniedSpec(ctx, m); name != "" && m.Key == next.Key {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED,
+			return nil, refusal.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED,
 				"the memo of the source %q is about the specification %q, and needs the role writer for it", next.Source, name)
 		}
 	}
@@ -51,7 +51,7 @@ func (n *Node) ListMemos(ctx context.Context, req *spexv1.ListMemosRequest) (*sp
 }
 
 // memos reads those of a source linearizably.
-func (c *catalog) memos(ctx context.Context, namespace, source string) ([]*statev1.SourceMemo, error) {
+func (c *catalogReplica) memos(ctx context.Context, namespace, source string) ([]*statev1.SourceMemo, error) {
 	if err := c.needLevel(ctx, feature.Memos, "a memo"); err != nil {
 		return nil, err
 	}

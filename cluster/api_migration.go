@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/migration"
@@ -81,9 +82,9 @@ func (n *Node) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutReque
 }
 
 // migrationTarget returns the newest version by a linearizable read, if instances can move there.
-func (c *catalog) migrationTarget(ctx context.Context, req *spexv1.MigrateInstancesRequest) (fsm.SpecKey, error) {
-	if err := c.needLevel(ctx, fsm.LevelRules, "a migration"); err != nil {
-		return fsm.SpecKey{}, err
+func (c *catalogReplica) migrationTarget(ctx context.Context, req *spexv1.MigrateInstancesRequest) (machine.SpecKey, error) {
+	if err := c.needLevel(ctx, feature.Rules, "a migration"); err != nil {
+		return machine.SpecKey{}, err
 	}
 	return migration.Target(c.machine, req)
 }
@@ -116,7 +117,7 @@ func (n *Node) walkShards(ctx context.Context, token string, request func(after 
 // serveMigrate moves a page of the instances of this shard, with one log entry. The token is the last identifier of the page before.
 // The response names the splits before that entry, and no later one: the child would count the instances of the page again.
 func (r *replica) serveMigrate(ctx context.Context, principal string, req *spexv1.MigrateInstancesRequest) (*peerv1.ForwardResponse, error) {
-	to := fsm.SpecKey{Namespace: req.GetNamespace(), Name: req.GetSpec(), Version: req.GetSpecVersion()}
+	to := machine.SpecKey{Namespace: req.GetNamespace(), Name: req.GetSpec(), Version: req.GetSpecVersion()}
 	if _, err := r.prepareRead(ctx, spexv1.Consistency_CONSISTENCY_LINEARIZABLE, 0); err != nil {
 		return nil, err
 	}

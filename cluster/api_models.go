@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/node/api"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -62,16 +62,16 @@ func (r *replica) serveModels(ctx context.Context, req *peerv1.ReadModelsRequest
 	if req.GetSpec() == "" {
 		return resp, nil
 	}
-	catalog := r.node.catalog
-	if err := catalog.refresh(ctx); err != nil { // the specification may have been deleted
+	cat := r.node.catalog
+	if err := cat.refresh(ctx); err != nil { // the specification may have been deleted
 		return nil, err
 	}
-	if v, ok := catalog.machine.Spec(req.GetNamespace(), req.GetSpec(), 0); ok {
+	if v, ok := cat.machine.Spec(req.GetNamespace(), req.GetSpec(), 0); ok {
 		if v.Model.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
 			// No shard acknowledges the versions of such a model, so its import waits here. After a failure, syncLoop tries again.
-			_ = r.follower().FollowModels(ctx, []fsm.ModelStatus{v.Model})
+			_ = r.follower().FollowModels(ctx, []catalog.ModelStatus{v.Model})
 		}
-		v.Key.Version = catalog.machine.FirstVersion(v.Key)
+		v.Key.Version = cat.machine.FirstVersion(v.Key)
 		resp.Tallies = r.machine.Tallies(v.Key, req.GetSeries(), r.group.Now())
 	}
 	return resp, nil

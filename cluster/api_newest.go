@@ -8,9 +8,11 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -30,7 +32,7 @@ func (n *Node) listNewest(ctx context.Context, req *spexv1.ListInstancesRequest)
 	}
 	m := &timeMerge{order: req.GetOrder(), size: int(req.GetPageSize()), at: at, page: &spexv1.ListInstancesResponse{}}
 	// The hash gives each shard about the same part of a page. A node of an earlier release cannot go on, so it is asked for all.
-	if m.each = m.size; cluster.FeatureLevel >= fsm.LevelDisk {
+	if m.each = m.size; cluster.FeatureLevel >= feature.Disk {
 		m.each = min(m.size, 2*m.size/int(cluster.Shards)+20)
 	}
 	paced, cancel := answerContext(ctx)
@@ -56,7 +58,7 @@ func (n *Node) listNewest(ctx context.Context, req *spexv1.ListInstancesRequest)
 }
 
 func tooManyToSort() error {
-	return fsm.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "there are more instances than the call could examine in time: set paged, ask for one specification or state, or give the call more time")
+	return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "there are more instances than the call could examine in time: set paged, ask for one specification or state, or give the call more time")
 }
 
 // timeMerge makes one page in the order of time from the pages of the shards.

@@ -4,14 +4,15 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // LeadsCatalog reports whether this node leads the catalog, and may keep notes there.
 func (n *Node) LeadsCatalog() bool {
 	_, leading := n.catalog.group.Leading()
-	return leading && n.catalog.machine.Cluster().FeatureLevel >= fsm.LevelNotes
+	return leading && n.catalog.machine.Cluster().FeatureLevel >= feature.Notes
 }
 
 // Now returns the time of the cluster, also while the clock of this node is off.
@@ -31,7 +32,7 @@ func (n *Node) KeepNote(ctx context.Context, name string, value []byte) error {
 	if err != nil {
 		return err
 	}
-	if e := fsm.ErrorFromDetail(resp.GetError()); e != nil {
+	if e := refusal.FromDetail(resp.GetError()); e != nil {
 		return e
 	}
 	return nil

@@ -7,10 +7,10 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -99,7 +99,7 @@ func (r *replica) serveLostCommits(ctx context.Context, req *spexv1.MarkLostComm
 		}
 		for _, one := range applied {
 			if one.Result.Err != nil { // as after a split
-				return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "shard %d has not marked all instances (%v): try again", r.id, one.Result.Err)
+				return nil, refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "shard %d has not marked all instances (%v): try again", r.id, one.Result.Err)
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -86,7 +86,7 @@ func (n *Node) SetNodeState(ctx context.Context, req *spexv1.SetNodeStateRequest
 		return nil, err
 	}
 	if req.GetState() == spexv1.NodeState_NODE_STATE_REMOVED && n.answers(ctx, node.GetId()) {
-		return nil, fsm.Errorf(invalidArgument, "the node %s still answers, and only a lost node can be removed: decommission the node, or stop its server first", node.GetId())
+		return nil, refusal.Errorf(invalidArgument, "the node %s still answers, and only a lost node can be removed: decommission the node, or stop its server first", node.GetId())
 	}
 	change := &statev1.SetNodeState{Node: node.GetId()}
 	for state, name := range nodeStates {
@@ -143,7 +143,7 @@ func (n *Node) Transfer(ctx context.Context, req *spexv1.TransferLeadershipReque
 		select {
 		case <-time.After(transferPoll):
 		case <-ctx.Done():
-			return nil, &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE,
+			return nil, &refusal.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE,
 				Message: fmt.Sprintf("the leader of group %d has transferred its leadership, but no new leader was known in time: see `spex cluster status`", group)}
 		}
 	}
@@ -183,9 +183,9 @@ func (n *Node) findNode(ctx context.Context, ref string) (*statev1.Node, error) 
 		case len(named) == 1:
 			return named[0], nil
 		case len(named) > 1:
-			return nil, fsm.Errorf(invalidArgument, "%d nodes are named %q: give the id of one: %s", len(named), ref, n.tellApart(ctx, named))
+			return nil, refusal.Errorf(invalidArgument, "%d nodes are named %q: give the id of one: %s", len(named), ref, n.tellApart(ctx, named))
 		case refreshed:
-			return nil, fsm.Errorf(typesv1.Reason_REASON_NODE_NOT_FOUND, "the cluster has no node with the id or name %q", ref)
+			return nil, refusal.Errorf(typesv1.Reason_REASON_NODE_NOT_FOUND, "the cluster has no node with the id or name %q", ref)
 		}
 		if err := n.catalog.refresh(ctx); err != nil {
 			return nil, err

@@ -3,9 +3,10 @@ package cluster
 import (
 	"context"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/storage/settings"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -18,7 +19,7 @@ func (n *Node) Settings(ctx context.Context, _ *spexv1.GetSettingsRequest) (*spe
 		return nil, err
 	}
 	return &spexv1.GetSettingsResponse{
-		Settings: api.ClusterSettings(n.catalog.machine.Settings()), Defaults: api.ClusterSettings(fsm.Settings{}),
+		Settings: api.ClusterSettings(n.catalog.machine.Settings()), Defaults: api.ClusterSettings(settings.Settings{}),
 	}, nil
 }
 
@@ -38,8 +39,8 @@ func (n *Node) ChangeSettings(ctx context.Context, req *spexv1.ChangeSettingsReq
 		if err := n.catalog.refresh(ctx); err != nil {
 			return nil, err
 		}
-		if level := n.catalog.machine.Cluster().FeatureLevel; level < fsm.LevelZones {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "auto_split needs feature level %d, and the cluster is at level %d: finish its upgrade first", fsm.LevelZones, level)
+		if level := n.catalog.machine.Cluster().FeatureLevel; level < feature.Zones {
+			return nil, refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "auto_split needs feature level %d, and the cluster is at level %d: finish its upgrade first", feature.Zones, level)
 		}
 	}
 	res, err := n.catalog.publish(ctx, &statev1.Command{Kind: &statev1.Command_ChangeSettings{ChangeSettings: api.ChangeSettings(req)}})

@@ -5,6 +5,8 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -55,7 +57,7 @@ func (n *Node) SetShards(ctx context.Context, req *spexv1.SetShardsRequest) (*sp
 	return resp, nil
 }
 
-func layoutMessage(l fsm.Layout) *spexv1.ShardLayout {
+func layoutMessage(l catalog.Layout) *spexv1.ShardLayout {
 	m := &spexv1.ShardLayout{Wanted: l.Wanted}
 	for i, s := range l.Slots {
 		m.Shards = append(m.Shards, &spexv1.ShardSlots{Shard: uint32(i + 1), FirstSlot: s.First, LastSlot: s.End - 1})
@@ -69,13 +71,13 @@ func layoutMessage(l fsm.Layout) *spexv1.ShardLayout {
 	if s := l.Splitting; s != nil {
 		add(s)
 		l.Slots[s.GetParent()-1].End = s.GetFirst()
-		l.Slots = append(l.Slots, fsm.ChildSlots(s))
+		l.Slots = append(l.Slots, machine.ChildSlots(s))
 	}
 	splits, after := fsm.PlanSplits(l.Slots, l.Wanted)
 	for _, s := range splits {
 		add(s)
 	}
-	m.FewestSlots = fsm.AllSlots().End
+	m.FewestSlots = machine.AllSlots().End
 	for _, s := range after {
 		m.FewestSlots, m.MostSlots = min(m.FewestSlots, uint32(s.Len())), max(m.MostSlots, uint32(s.Len()))
 	}

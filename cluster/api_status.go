@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -24,7 +24,7 @@ import (
 func (n *Node) Version() *spexv1.GetVersionResponse {
 	cluster := n.catalog.machine.Cluster()
 	v := &spexv1.GetVersionResponse{
-		Version: n.cfg.Version, FeatureLevel: fsm.FeatureLevel, GoVersion: runtime.Version(), ClusterId: cluster.ID,
+		Version: n.cfg.Version, FeatureLevel: feature.Newest, GoVersion: runtime.Version(), ClusterId: cluster.ID,
 		ClusterFeatureLevel: cluster.FeatureLevel, Recovered: lastRecovery(n.catalog.machine), Time: timestamppb.New(n.clock.Now()),
 	}
 	if restore := n.catalog.machine.Restored(); restore.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE {
@@ -102,7 +102,7 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 
 // survey asks the nodes that the catalog lists about their groups. If the responses show that this node's catalog is old, it gives
 // the catalog a moment to catch up. lacks is how many entries it still lacks then.
-func (c *catalog) survey(ctx context.Context, hash bool) (nodes []*statev1.Node, answers []*peerv1.StatusResponse, lacks uint64) {
+func (c *catalogReplica) survey(ctx context.Context, hash bool) (nodes []*statev1.Node, answers []*peerv1.StatusResponse, lacks uint64) {
 	nodes = c.machine.Nodes()
 	answers = c.node.asker.All(ctx, nodes, hash)
 	var newest uint64

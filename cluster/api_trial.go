@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
@@ -19,7 +20,7 @@ import (
 // TrySpecification goes through the shards in order, and has their histories judged by s, the compiled document of the request. It
 // returns when it has finished all shards, or has done enough for one call. It changes nothing.
 func (n *Node) TrySpecification(ctx context.Context, req *spexv1.TrySpecificationRequest, s *typesv1.Specification) (*spexv1.TrySpecificationResponse, error) {
-	err := n.catalog.needLevel(ctx, fsm.LevelRules, "a dry run")
+	err := n.catalog.needLevel(ctx, feature.Rules, "a dry run")
 	for _, r := range s.GetRules() { // a node of an earlier release would find such a rule invalid
 		if level := rules.Level(r); level >= feature.Arithmetic && err == nil {
 			err = n.catalog.needLevel(ctx, level, fmt.Sprintf("a dry run with the rule %q", r.GetName()))
@@ -60,7 +61,7 @@ func (r *replica) serveTrial(ctx context.Context, req *peerv1.TrialRequest) (*sp
 	if err != nil {
 		return nil, err
 	}
-	trial, err := catalog.Try(req.GetNamespace(), api.Introduction(catalog, current, req.GetNamespace(), s))
+	trial, err := fsm.NewDryRun(catalog, req.GetNamespace(), api.Introduction(catalog, current, req.GetNamespace(), s))
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +79,7 @@ func (r *replica) serveTrial(ctx context.Context, req *peerv1.TrialRequest) (*sp
 }
 
 // trialJudge returns the judge of one trial. It leaves out the pending deviations, which change no verdict.
-func trialJudge(cluster fsm.Cluster) func(*fsm.Shard, fsm.Case) (*typesv1.Judgement, error) {
+func trialJudge(cluster catalog.Cluster) func(*fsm.Shard, fsm.Case) (*typesv1.Judgement, error) {
 	cache := model.NewCache[int, int](model.CacheLimits{})
 	return func(s *fsm.Shard, c fsm.Case) (*typesv1.Judgement, error) {
 		j, err := cache.Judge(0, 0, c.Transition, func() (model.Versions, error) {

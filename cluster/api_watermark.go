@@ -8,12 +8,12 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/accounts"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -47,7 +47,7 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 	}
 	for _, name := range specs {
 		if !limits.Allow(namespace, name) {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "a watermark for the specification %q needs the role writer for it", name)
+			return nil, refusal.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "a watermark for the specification %q needs the role writer for it", name)
 		}
 		var delivered *bool
 		if n.catalog.writeLevel() >= feature.DeliveredSpecs {

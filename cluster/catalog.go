@@ -7,21 +7,24 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/cluster/internal/route"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard/store"
 )
 
-// catalog is this node's replica of the catalog, which is Raft group 0. It also sends
+// catalogReplica is this node's replica of the catalog, which is Raft group 0. It also sends
 // commands to the leader of that group.
-type catalog struct {
+type catalogReplica struct {
 	node    *Node
-	machine *fsm.Catalog
+	machine *catalog.Catalog
 	group   group
 	// changes fires after every applied entry.
 	changes signal.Broadcast
@@ -29,17 +32,17 @@ type catalog struct {
 	lease   *catalogLease
 }
 
-func newCatalog(n *Node) *catalog {
-	c := &catalog{node: n, machine: fsm.NewCatalog()}
+func newCatalog(n *Node) *catalogReplica {
+	c := &catalogReplica{node: n, machine: catalog.New()}
 	c.agenda.machine = c.machine
 	c.lease = &catalogLease{refresh: c.refresh}
 	return c
 }
 
-func (c *catalog) open() (err error) {
+func (c *catalogReplica) open() (err error) {
 	cfg := c.node.groupConfig(store.CatalogGroup)
 	cfg.Machine = c.machine
-	cfg.OnApply = func(_ uint64, entry []byte, _ []fsm.Result) {
+	cfg.OnApply = func(_ uint64, entry []byte, _ []machine.Result) {
 		c.agenda.applied(entry)
 		c.changes.Fire()
 	}
@@ -60,7 +63,7 @@ func (c *catalog) open() (err error) {
 // node's own replica has applied the command too. Every command of the catalog may be
 // applied twice without harm, so propose sends it again whenever it is not certain that
 // the command was applied.
-func (c *catalog) propose(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
+func (c *catalogReplica) propose(ctx context.Context, cmd *statev1.Command) (*catalog.Result, error) {
 	resp, err := c.send(ctx, cmd)
 	if err != nil {
 		return nil, err
@@ -69,15 +72,15 @@ func (c *catalog) propose(ctx context.Context, cmd *statev1.Command) (*fsm.Catal
 	if err := c.group.WaitApplied(ctx, resp.GetIndex()); err != nil {
 		return nil, c.node.inEffect(err)
 	}
-	return &fsm.CatalogResult{Index: resp.GetIndex(), Version: resp.GetVersion(), Changed: resp.GetChanged(), Added: int(resp.GetAdded()), Removed: int(resp.GetRemoved()), Restored: resp.GetRestored()}, nil
+	return &catalog.Result{Index: resp.GetIndex(), Version: resp.GetVersion(), Changed: resp.GetChanged(), Added: int(resp.GetAdded()), Removed: int(resp.GetRemoved()), Restored: resp.GetRestored()}, nil
 }
 
 // send has the catalog's leader apply a command. Unlike propose, it does not wait until
 // this node's own replica has applied the command too.
-func (c *catalog) send(ctx context.Context, cmd *statev1.Command) (*peerv1.ProposeResponse, error) {
+func (c *catalogReplica) send(ctx context.Context, cmd *statev1.Command) (*peerv1.ProposeResponse, error) {
 	if cmd.Principal == "" {
 		cmd.Principal = callctx.Principal(ctx)
-		if c.machine.Cluster().FeatureLevel >= fsm.LevelCallers {
+		if c.machine.Cluster().FeatureLevel >= feature.Callers {
 			cmd.Address = callctx.Address(ctx)
 		}
 	}
@@ -93,14 +96,14 @@ func (c *catalog) send(ctx context.Context, cmd *statev1.Command) (*peerv1.Propo
 	if err != nil {
 		return nil, err
 	}
-	if e := fsm.ErrorFromDetail(resp.GetError()); e != nil {
+	if e := refusal.FromDetail(resp.GetError()); e != nil {
 		return nil, e
 	}
 	return resp, nil
 }
 
 // proposeHere applies a command on this node if it leads the catalog.
-func (c *catalog) proposeHere(ctx context.Context, cmd *statev1.Command) (*peerv1.ProposeResponse, error) {
+func (c *catalogReplica) proposeHere(ctx context.Context, cmd *statev1.Command) (*peerv1.ProposeResponse, error) {
 	applied, err := c.group.Propose(ctx, proto.CloneOf(cmd))
 	if err != nil {
 		return nil, inDoubt(err)
@@ -108,7 +111,7 @@ func (c *catalog) proposeHere(ctx context.Context, cmd *statev1.Command) (*peerv
 	resp := &peerv1.ProposeResponse{Index: applied.Index}
 	if applied.Result.Err != nil {
 		resp.Error = applied.Result.Err.Detail()
-	} else if r, ok := applied.Result.Value.(*fsm.CatalogResult); ok {
+	} else if r, ok := applied.Result.Value.(*catalog.Result); ok {
 		resp.Version, resp.Changed, resp.Restored = r.Version, r.Changed, r.Restored
 		resp.Added, resp.Removed = uint32(r.Added), uint32(r.Removed)
 		if ch := r.Change; ch != nil {
@@ -123,8 +126,8 @@ func (c *catalog) proposeHere(ctx context.Context, cmd *statev1.Command) (*peerv
 // payload. Applying the command consumes the chunks. So the next attempt finds no chunks if
 // the command was applied and its answer was lost, or if another client has uploaded the
 // same content in the meantime. Then proposePayload sends everything again.
-func (c *catalog) proposePayload(ctx context.Context, content proto.Message, command func(*statev1.Payload) *statev1.Command) (*fsm.CatalogResult, error) {
-	payload, chunks, err := fsm.NewPayload(content)
+func (c *catalogReplica) proposePayload(ctx context.Context, content proto.Message, command func(*statev1.Payload) *statev1.Command) (*catalog.Result, error) {
+	payload, chunks, err := machine.NewPayload(content)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +136,7 @@ func (c *catalog) proposePayload(ctx context.Context, content proto.Message, com
 			return nil, err
 		}
 		res, err := c.propose(ctx, command(payload))
-		if fsm.ReasonOf(err) != typesv1.Reason_REASON_UPLOAD_INCOMPLETE || attempt == maxUploadAttempts {
+		if refusal.ReasonOf(err) != typesv1.Reason_REASON_UPLOAD_INCOMPLETE || attempt == maxUploadAttempts {
 			return res, err
 		}
 	}
@@ -149,7 +152,7 @@ const (
 
 // stage proposes the chunks of a payload, several at a time: their order does not matter.
 // It returns the first failure.
-func (c *catalog) stage(ctx context.Context, chunks []*statev1.StageChunk) error {
+func (c *catalogReplica) stage(ctx context.Context, chunks []*statev1.StageChunk) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	next := make(chan *statev1.StageChunk, len(chunks)) // with room for all, since a worker may panic
@@ -173,7 +176,7 @@ func (c *catalog) stage(ctx context.Context, chunks []*statev1.StageChunk) error
 
 // refresh returns once this node's replica has applied everything that was acknowledged
 // before the call. It fails while the catalog is still empty: that says nothing about the cluster.
-func (c *catalog) refresh(ctx context.Context) error {
+func (c *catalogReplica) refresh(ctx context.Context) error {
 	var index uint64
 	err := c.node.router.ToLeader(ctx, store.CatalogGroup, route.Reads, func(ctx context.Context, target string) error {
 		if target == c.node.cfg.Self.GetId() {
@@ -199,31 +202,31 @@ func (c *catalog) refresh(ctx context.Context) error {
 
 // spec finds a version of a specification; version 0 means the newest. It reads the
 // catalog linearizably before it returns that there is no such version.
-func (c *catalog) spec(ctx context.Context, namespace, name string, version uint64) (fsm.SpecView, error) {
+func (c *catalogReplica) spec(ctx context.Context, namespace, name string, version uint64) (catalog.SpecView, error) {
 	if v, ok := c.machine.Spec(namespace, name, version); ok {
 		return v, nil
 	}
 	if err := c.refresh(ctx); err != nil {
-		return fsm.SpecView{}, err
+		return catalog.SpecView{}, err
 	}
 	if v, ok := c.machine.Spec(namespace, name, version); ok {
 		return v, nil
 	}
-	return fsm.SpecView{}, fsm.NoSpec(namespace, name, version)
+	return catalog.SpecView{}, catalog.NoSpec(namespace, name, version)
 }
 
 // newestSpec finds a version like spec does, but always reads the catalog linearizably first.
 // So the result reflects everything that was acknowledged before the call.
-func (c *catalog) newestSpec(ctx context.Context, namespace, name string, version uint64) (fsm.SpecView, error) {
+func (c *catalogReplica) newestSpec(ctx context.Context, namespace, name string, version uint64) (catalog.SpecView, error) {
 	if err := c.refresh(ctx); err != nil {
-		return fsm.SpecView{}, err
+		return catalog.SpecView{}, err
 	}
 	return c.spec(ctx, namespace, name, version)
 }
 
 // await calls cond now, and again after each change of this node's replica of the catalog.
 // It returns when cond is done or fails, or when ctx ends.
-func (c *catalog) await(ctx context.Context, cond func() (done bool, err error)) error {
+func (c *catalogReplica) await(ctx context.Context, cond func() (done bool, err error)) error {
 	for {
 		changed := c.changes.Changed()
 		if done, err := cond(); done || err != nil {

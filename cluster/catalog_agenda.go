@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/sys/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -15,14 +15,14 @@ import (
 // agenda follows the changes of the catalog that may give work to a leader. Sources and notifications write their progress every
 // second, which gives none, and to look for work means to go through all specifications. It is safe for concurrent use.
 type agenda struct {
-	machine *fsm.Catalog
+	machine *catalog.Catalog
 	// changes fires after each such change, and count counts them.
 	changes signal.Broadcast
 	count   atomic.Uint64
 
 	mu sync.Mutex // guards the fields below
 	// list has the models as they were at the revision listed, or later.
-	list   []fsm.ModelStatus
+	list   []catalog.ModelStatus
 	listed uint64
 }
 
@@ -54,7 +54,7 @@ func (a *agenda) advance() {
 func (a *agenda) revision() uint64 { return a.count.Load() + 1 }
 
 // models returns the models of the catalog. All leaders on the node share the list, and must not change it.
-func (a *agenda) models() []fsm.ModelStatus {
+func (a *agenda) models() []catalog.ModelStatus {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if revision := a.revision(); a.listed != revision {
@@ -66,5 +66,5 @@ func (a *agenda) models() []fsm.ModelStatus {
 
 // retiring reports whether any version is being retired.
 func (a *agenda) retiring() bool {
-	return slices.ContainsFunc(a.models(), func(m fsm.ModelStatus) bool { return m.Retiring })
+	return slices.ContainsFunc(a.models(), func(m catalog.ModelStatus) bool { return m.Retiring })
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/node/api"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -23,7 +23,7 @@ type leaderWork struct {
 }
 
 // whileLeading does the rounds of a task until ctx ends. The node may lose the leadership during a round.
-func (c *catalog) whileLeading(ctx context.Context, work leaderWork) {
+func (c *catalogReplica) whileLeading(ctx context.Context, work leaderWork) {
 	ticker := time.NewTicker(work.every)
 	defer ticker.Stop()
 	var changed <-chan struct{}
@@ -53,7 +53,7 @@ func (c *catalog) whileLeading(ctx context.Context, work leaderWork) {
 // passed, and withdraws acceptances that have expired. Every node also takes one snapshot
 // of the catalog after the cluster was formed. With this snapshot, a node that restarts
 // while the catalog has no quorum still knows which shard an instance belongs to.
-func (c *catalog) leadLoop(ctx context.Context) {
+func (c *catalogReplica) leadLoop(ctx context.Context) {
 	pinned, tick := false, 0
 	c.whileLeading(ctx, leaderWork{
 		// The caller of a seal waits only a little longer than the seal's deadline, so the
@@ -78,7 +78,7 @@ func (c *catalog) leadLoop(ctx context.Context) {
 
 // endOverdue aborts overdue seals and withdraws expired acceptances, if this node
 // leads the catalog and its clock can be trusted.
-func (c *catalog) endOverdue(ctx context.Context) {
+func (c *catalogReplica) endOverdue(ctx context.Context) {
 	if _, leading := c.group.Leading(); !leading || !c.node.clock.Reliable() {
 		return
 	}
@@ -93,7 +93,7 @@ func (c *catalog) endOverdue(ctx context.Context) {
 }
 
 // abortSeal returns a model to learning if it is still being sealed.
-func (c *catalog) abortSeal(ctx context.Context, m fsm.ModelStatus) error {
+func (c *catalogReplica) abortSeal(ctx context.Context, m catalog.ModelStatus) error {
 	c.node.log.Warn("the deadline of a seal has passed: the model returns to learning", "namespace", m.Key.Namespace, "spec", m.Key.Name, "version", m.Key.Version,
 		"acknowledged_shards", len(m.Acknowledged))
 	ctx, cancel := context.WithTimeout(ctx, c.node.cfg.RouteBudget)
@@ -107,7 +107,7 @@ func (c *catalog) abortSeal(ctx context.Context, m fsm.ModelStatus) error {
 // withdrawExpired proposes to withdraw the acceptances of a model if one of them has
 // expired by this node's clock. When the command is applied, the time of the log decides
 // which acceptances have expired.
-func (c *catalog) withdrawExpired(ctx context.Context, m fsm.ModelStatus) {
+func (c *catalogReplica) withdrawExpired(ctx context.Context, m catalog.ModelStatus) {
 	cmd := api.Withdraw(m, c.node.clock.Now())
 	if cmd == nil {
 		return

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/wire/callctx"
@@ -19,7 +19,7 @@ const spreadPatience = time.Second
 
 // publish is propose for a change that each node reads from its own replica, without asking the leader. It waits for the other
 // nodes even if nothing has changed: the call may repeat one whose answer was lost.
-func (c *catalog) publish(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
+func (c *catalogReplica) publish(ctx context.Context, cmd *statev1.Command) (*catalog.Result, error) {
 	res, err := c.propose(ctx, cmd)
 	if err == nil {
 		c.node.awaitSpread(ctx, res.Index)

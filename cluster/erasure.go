@@ -39,7 +39,7 @@ func (r *replica) erase(ctx context.Context, e *statev1.Erasure) error {
 }
 
 // awaitErasure waits until all shards have confirmed an erasure, and this node knows it.
-func (c *catalog) awaitErasure(ctx context.Context, number uint64) error {
+func (c *catalogReplica) awaitErasure(ctx context.Context, number uint64) error {
 	return c.await(ctx, func() (bool, error) { return c.machine.Erased().Number >= number, nil })
 }
 

@@ -3,8 +3,8 @@ package cluster
 import (
 	"fmt"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -14,10 +14,10 @@ const invalidArgument = typesv1.Reason_REASON_INVALID_ARGUMENT
 // would take OUTCOME_UNKNOWN to mean that a retry is of no use, but in this case the client
 // may send the same request again at once.
 func inDoubt(err error) error {
-	if fsm.ReasonOf(err) != typesv1.Reason_REASON_OUTCOME_UNKNOWN {
+	if refusal.ReasonOf(err) != typesv1.Reason_REASON_OUTCOME_UNKNOWN {
 		return err
 	}
-	return &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: fmt.Sprintf("the request may or may not have been applied (%v)"+api.SendAgain, err)}
+	return &refusal.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: fmt.Sprintf("the request may or may not have been applied (%v)"+api.SendAgain, err)}
 }
 
 // inEffect returns the error for a command that was applied, but whose effect this
@@ -28,6 +28,6 @@ func (n *Node) inEffect(err error) error {
 	return e
 }
 
-func unavailable(format string, args ...any) *fsm.Error {
-	return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, format, args...)
+func unavailable(format string, args ...any) *refusal.Error {
+	return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, format, args...)
 }

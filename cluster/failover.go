@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
@@ -23,7 +23,7 @@ func (f failover) AskLost(ctx context.Context, nodeID string, group uint32, lead
 		Target: &peerv1.Target{Group: group}, Term: term, AboutLeader: true, Leader: leader,
 	})
 	if err != nil {
-		closed := nodeID == leader && fsm.ReasonOf(err) == typesv1.Reason_REASON_WRONG_TARGET
+		closed := nodeID == leader && refusal.ReasonOf(err) == typesv1.Reason_REASON_WRONG_TARGET
 		return shard.Lost{Lost: closed}, onlyIf(!closed, err)
 	}
 	return shard.Lost{Lost: resp.GetLost(), LastTerm: resp.GetLastTerm(), LastIndex: resp.GetLastIndex()}, nil

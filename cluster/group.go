@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/diskstate"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/shard"
@@ -36,7 +36,7 @@ type group interface {
 	HandOver(ctx context.Context) error
 
 	Snapshot(ctx context.Context) error
-	CommonView(patience time.Duration) fsm.Snapshot
+	CommonView(patience time.Duration) machine.Snapshot
 	SetFeatureLevel(level uint32)
 	RefuseGrowth(why string)
 	RefuseForMemory(why string, steps bool)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/sys/signal"
@@ -37,7 +37,7 @@ func (r *replica) judgeLoop(ctx context.Context) {
 // judgeAll records the verdicts that are known or quick to compute. The computation of any
 // other verdict wakes the loop when it has ended.
 func (r *replica) judgeAll(ctx context.Context) error {
-	var after fsm.StepRef
+	var after machine.StepRef
 	for ctx.Err() == nil {
 		cases := r.machine.Cases(after, judgeBatch)
 		if len(cases) == 0 {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/models"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -13,7 +13,7 @@ import (
 // jointLoop judges every deviation together with the earlier deviations of all shards,
 // while this node leads the catalog. The shards cannot do so, since each knows only its own
 // deviations.
-func (c *catalog) jointLoop(ctx context.Context) {
+func (c *catalogReplica) jointLoop(ctx context.Context) {
 	var done uint64 // the revision of the agenda at which nothing was left to judge
 	// No change wakes the loop after a failure, so it also tries again at intervals.
 	c.whileLeading(ctx, leaderWork{every: time.Second, onChange: true, lead: func(ctx context.Context, _ uint64) (more bool) {
@@ -37,10 +37,10 @@ func (c *catalog) jointLoop(ctx context.Context) {
 }
 
 // joint describes this node to the code that judges deviations together.
-func (c *catalog) joint() *models.Joint {
+func (c *catalogReplica) joint() *models.Joint {
 	return &models.Joint{
 		Catalog: c.machine, Compute: c.node.judge.Compute,
-		Checker: func(v fsm.SpecView) (*model.Checker, error) { return c.node.judge.Checker(c.machine, v) },
+		Checker: func(v catalog.SpecView) (*model.Checker, error) { return c.node.judge.Checker(c.machine, v) },
 		Record: func(ctx context.Context, cmds []*statev1.Command) error {
 			ctx, cancel := context.WithTimeout(ctx, c.node.cfg.RouteBudget)
 			defer cancel()

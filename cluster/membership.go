@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/spexio/spex/cluster/internal/route"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/failpoint"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/shard"
 	"github.com/spexio/spex/shard/store"
@@ -64,7 +64,7 @@ func (n *Node) ChangeMembership(ctx context.Context, req *peerv1.ChangeMembershi
 
 // admit adds a node to the catalog's group, without a vote. It changes nothing if the
 // node is a member already.
-func (c *catalog) admit(ctx context.Context, node string) error {
+func (c *catalogReplica) admit(ctx context.Context, node string) error {
 	voters, nonvoters := c.group.Members()
 	for _, id := range append(append([]string(nil), voters...), nonvoters...) {
 		if id == node {
@@ -101,7 +101,7 @@ func onLeader[Req any, Resp any](ctx context.Context, n *Node, group uint32, wha
 // placement moves them again unless it is paused.
 func (n *Node) TransferLeadership(ctx context.Context, group uint32, node string) error {
 	if group != store.CatalogGroup && n.catalog.machine.Placement(group) == nil {
-		return fsm.Errorf(invalidArgument, "there is no shard %d", group)
+		return refusal.Errorf(invalidArgument, "there is no shard %d", group)
 	}
 	req := &peerv1.ChangeMembershipRequest{Target: &peerv1.Target{Group: group}, Kind: peerv1.ChangeMembershipRequest_KIND_TRANSFER}
 	if node != "" {

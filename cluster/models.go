@@ -1,12 +1,12 @@
 package cluster
 
 import (
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/node/workflows"
 )
 
 // Models returns the models of all versions of all specifications, as this node knows them.
-func (n *Node) Models() []fsm.ModelStatus { return n.catalog.machine.Models() }
+func (n *Node) Models() []catalog.ModelStatus { return n.catalog.machine.Models() }
 
 // Workflows returns what this node has counted for each specification. It asks no other node.
 func (n *Node) Workflows() workflows.Reading {

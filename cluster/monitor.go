@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/sys/panics"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -18,7 +18,7 @@ func (n *Node) ShardCount() int { return len(n.catalog.machine.Placements()) }
 
 // SpecDeleted reports whether a version of a specification was deleted, also if its name is in use again. Version 0
 // means the newest one. A specification that this node does not know counts as deleted.
-func (n *Node) SpecDeleted(key fsm.SpecKey) bool {
+func (n *Node) SpecDeleted(key machine.SpecKey) bool {
 	newest, ok := n.catalog.machine.Spec(key.Namespace, key.Name, 0)
 	if !ok {
 		return true

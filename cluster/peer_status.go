@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/cluster/internal/clock"
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/filesys"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -96,7 +97,7 @@ const viewPatience = 250 * time.Millisecond
 // same. It reads whole states from disk, and ends with ctx, since a view keeps the disk from freeing space.
 // A stalled replica gets no hash: its view might never come.
 func (n *Node) addHashes(ctx context.Context, groups []*peerv1.GroupStatus) {
-	views := make([]fsm.Snapshot, len(groups))
+	views := make([]machine.Snapshot, len(groups))
 	var taken sync.WaitGroup // no panics.Group: after a panic, a machine that was taking a view may be half changed
 	for i, st := range groups {
 		if g, ok := n.host.Get(st.Group); ok && st.Stalled == "" {
@@ -112,7 +113,7 @@ func (n *Node) addHashes(ctx context.Context, groups []*peerv1.GroupStatus) {
 			views[i].Release()
 			continue
 		}
-		index, sum, err := fsm.HashOf(boundedView{views[i], ctx})
+		index, sum, err := machine.HashOf(boundedView{views[i], ctx})
 		views[i].Release()
 		if err == nil {
 			st.StateHashIndex, st.StateHash = index, sum[:]
@@ -124,7 +125,7 @@ func (n *Node) addHashes(ctx context.Context, groups []*peerv1.GroupStatus) {
 
 // boundedView is a view that is written only until ctx ends.
 type boundedView struct {
-	fsm.Snapshot
+	machine.Snapshot
 	ctx context.Context
 }
 

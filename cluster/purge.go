@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/sys/signal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -37,7 +37,7 @@ type purger struct {
 
 // replicaMark is how far a replica has erased. It is zero for a replica that is not open.
 type replicaMark struct {
-	fsm.ErasureMark
+	machine.ErasureMark
 	group group
 }
 

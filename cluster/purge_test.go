@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/shard"
 )
 
@@ -11,7 +11,7 @@ func TestNodeClaimsOnlyWhatItHasPurged(t *testing.T) {
 	type marks = map[uint32]replicaMark
 	g := &shard.Group{}
 	at := func(number, index uint64) replicaMark {
-		return replicaMark{fsm.ErasureMark{Number: number, Index: index}, g}
+		return replicaMark{machine.ErasureMark{Number: number, Index: index}, g}
 	}
 	m := at(5, 50)
 	for name, c := range map[string]struct {

@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -30,13 +31,13 @@ func filtered(f api.Filter) bool { return f.GetWhere() != "" || f.GetStuckNanos(
 // refusesFilter reports whether an error is about the filter itself, so that every shard
 // would return the same error.
 func refusesFilter(err error) bool {
-	reason := fsm.ReasonOf(err)
+	reason := refusal.ReasonOf(err)
 	return reason == typesv1.Reason_REASON_INVALID_ARGUMENT || reason == typesv1.Reason_REASON_LIMIT_EXCEEDED
 }
 
 // checkWhere refuses an expression that has a mistake, or that some nodes may not know. Without it, a deletion would fail halfway, at the
 // first shard on such a node.
-func (c *catalog) checkWhere(ctx context.Context, queries *query.Cache, where string) error {
+func (c *catalogReplica) checkWhere(ctx context.Context, queries *query.Cache, where string) error {
 	if where == "" {
 		return nil
 	}

@@ -5,7 +5,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -13,7 +15,7 @@ import (
 // TestWhoRaisesTheFeatureLevel: groups write entries that the oldest node can read, and the
 // level may be raised only when all nodes know the new one.
 func TestWhoRaisesTheFeatureLevel(t *testing.T) {
-	c := &catalog{machine: fsm.NewCatalog()}
+	c := &catalogReplica{machine: catalog.New()}
 	index := uint64(0)
 	do := func(cmd *statev1.Command) {
 		t.Helper()
@@ -41,14 +43,14 @@ func TestWhoRaisesTheFeatureLevel(t *testing.T) {
 		Placements: []*statev1.ShardPlacement{{Shard: 1, Replicas: []string{"a"}}}, Slots: []*statev1.SlotRange{{Last: 16383, Shard: 1}},
 	}}})
 	check("of the release before", false, 1)
-	do(node("a", fsm.FeatureLevel))
+	do(node("a", feature.Newest))
 	check("one node is upgraded", false, 1)
 	// This catalog has no group, so the refusal must come without a proposal, at which node b would halt.
-	if _, err := c.raise(t.Context(), ""); fsm.ReasonOf(err) != typesv1.Reason_REASON_FEATURE_LEVEL {
+	if _, err := c.raise(t.Context(), ""); refusal.ReasonOf(err) != typesv1.Reason_REASON_FEATURE_LEVEL {
 		t.Errorf("raised beside an old node: %v", err)
 	}
-	do(node("b", fsm.FeatureLevel))
+	do(node("b", feature.Newest))
 	check("all nodes are upgraded", true, 1)
-	do(&statev1.Command{Kind: &statev1.Command_RaiseFeatureLevel{RaiseFeatureLevel: &statev1.RaiseFeatureLevel{Level: fsm.FeatureLevel}}})
-	check("raised", false, fsm.FeatureLevel)
+	do(&statev1.Command{Kind: &statev1.Command_RaiseFeatureLevel{RaiseFeatureLevel: &statev1.RaiseFeatureLevel{Level: feature.Newest}}})
+	check("raised", false, feature.Newest)
 }

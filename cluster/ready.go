@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -73,5 +73,5 @@ func (c *caughtUp) askLeader(ctx context.Context, g group) bool {
 	call, cancel = context.WithTimeout(ctx, catchUpWait)
 	defer cancel()
 	err = g.WaitApplied(call, resp.GetIndex())
-	return err == nil || fsm.ReasonOf(err) == typesv1.Reason_REASON_GROUP_HALTED
+	return err == nil || refusal.ReasonOf(err) == typesv1.Reason_REASON_GROUP_HALTED
 }

@@ -4,7 +4,8 @@ import (
 	"context"
 	"strconv"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/batch"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/shard"
@@ -16,7 +17,7 @@ import (
 // recoveredNote is the note with the time of the last recovery of a shard, in Unix nanoseconds.
 const recoveredNote = "recovered"
 
-func lastRecovery(c *fsm.Catalog) int64 {
+func lastRecovery(c *catalog.Catalog) int64 {
 	note := c.Note(recoveredNote)
 	if note == nil {
 		return 0
@@ -28,7 +29,7 @@ func lastRecovery(c *fsm.Catalog) int64 {
 // announceRecovery tells the catalog that this replica was recovered, unless it knows of that or of a later recovery.
 func (r *replica) announceRecovery(ctx context.Context) error {
 	catalog := r.node.catalog.machine
-	if r.recovered <= lastRecovery(catalog) || catalog.Cluster().FeatureLevel < fsm.LevelNotes {
+	if r.recovered <= lastRecovery(catalog) || catalog.Cluster().FeatureLevel < feature.Notes {
 		return nil
 	}
 	note := &statev1.Note{Name: recoveredNote, Value: strconv.AppendInt(nil, r.recovered, 10), Erasure: catalog.Erased().Number}

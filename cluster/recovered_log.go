@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/storage/notes"
@@ -105,7 +105,7 @@ func (l recoveryLogger) logInShard(ctx context.Context, g *shard.Group, at int64
 }
 
 // lossesOf counts the recovery of a shard for each specification. Nothing tells which of them had steps in the lost entries.
-func lossesOf(catalog *fsm.Catalog, id uint32, at int64) (counts []*statev1.CountedRecords) {
+func lossesOf(catalog *catalog.Catalog, id uint32, at int64) (counts []*statev1.CountedRecords) {
 	detail := fmt.Sprintf("Shard %d was recovered at %s, and lacks what only its lost replicas had.", id, time.Unix(0, at).UTC().Format(time.RFC3339))
 	for _, namespace := range catalog.Namespaces() {
 		for _, v := range catalog.Specs(namespace) {

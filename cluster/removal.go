@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -30,7 +30,7 @@ func (n *Node) removalLoop(ctx context.Context) {
 		self := n.cfg.Self.GetId()
 		_, led := n.catalog.group.Leader()
 		if n.catalog.machine.NodeState(self) == statev1.NodeState_NODE_STATE_GONE {
-			err := fsm.Errorf(typesv1.Reason_REASON_NODE_REMOVED, "the node %s was removed from the cluster", self)
+			err := refusal.Errorf(typesv1.Reason_REASON_NODE_REMOVED, "the node %s was removed from the cluster", self)
 			n.log.Error("the cluster has removed this node: its server can be stopped, and its data directory deleted")
 			n.cfg.OnRemoved(err)
 			return
@@ -44,7 +44,7 @@ func (n *Node) removalLoop(ctx context.Context) {
 		call, cancel := context.WithTimeout(ctx, n.cfg.RouteBudget)
 		_, err := n.catalog.send(call, n.registration())
 		cancel()
-		if fsm.ReasonOf(err) == typesv1.Reason_REASON_NODE_REMOVED {
+		if refusal.ReasonOf(err) == typesv1.Reason_REASON_NODE_REMOVED {
 			n.log.Error("the cluster has removed this node: its server can be stopped, and its data directory deleted", "error", err)
 			n.cfg.OnRemoved(err)
 			return

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/cluster/internal/clock"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/report/triage"
@@ -71,7 +71,7 @@ func readOwned[Resp any](ctx context.Context, r *replica, req instanceRead, read
 }
 
 // whileOwned returns a context that ends when a split moves an identifier.
-func (r *replica) whileOwned(ctx context.Context, key fsm.Key) (_ context.Context, stop func()) {
+func (r *replica) whileOwned(ctx context.Context, key machine.Key) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	unwatch := r.node.cfg.background.watch(shortPause, func() {
 		defer cancel()

@@ -16,7 +16,7 @@ import (
 	"github.com/spexio/spex/cluster/internal/devlog"
 	"github.com/spexio/spex/cluster/internal/leadlog"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/node/diskspace"
 	"github.com/spexio/spex/internal/node/diskstate"
@@ -43,7 +43,7 @@ type replicaNode struct {
 	log *slog.Logger
 	// ctx ends when the node closes.
 	ctx     context.Context
-	catalog *catalog
+	catalog *catalogReplica
 	host    groups
 	// groupConfig returns what the configurations of all groups share.
 	groupConfig func(id uint32) shard.Config
@@ -142,7 +142,7 @@ func (set *replicaSet) openReplica(id uint32) {
 	}
 	r := &replica{
 		id: id, node: set.node, set: set, log: set.node.log.With("shard", id),
-		judgeWake: signal.NewWake(), syncWake: signal.NewWake(), installs: map[fsm.SpecKey]*installation{},
+		judgeWake: signal.NewWake(), syncWake: signal.NewWake(), installs: map[machine.SpecKey]*installation{},
 	}
 	err := set.node.space.Stopped()
 	if err == nil {

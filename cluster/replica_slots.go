@@ -4,7 +4,8 @@ import (
 	"context"
 
 	"github.com/spexio/spex/cluster/internal/route"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -12,7 +13,7 @@ import (
 
 // serveSlots is the other side of onSlots.
 func (r *replica) serveSlots(ctx context.Context, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
-	asked := fsm.Slots{First: req.GetSlots().GetFirst(), End: req.GetSlots().GetEnd()}
+	asked := machine.Slots{First: req.GetSlots().GetFirst(), End: req.GetSlots().GetEnd()}
 	for {
 		before := r.machine.Splits()
 		if len(before) > 0 && before[len(before)-1].GetFirst() <= asked.First {
@@ -35,13 +36,13 @@ func (r *replica) serveSlots(ctx context.Context, req *peerv1.ForwardRequest) (*
 }
 
 // ownsAtMost reports whether the shard, after some splits, has no other slots than the given ones.
-func (r *replica) ownsAtMost(slots fsm.Slots, splits []*statev1.Split) bool {
+func (r *replica) ownsAtMost(slots machine.Slots, splits []*statev1.Split) bool {
 	owned := r.node.catalog.machine.FirstSlots(r.id)
 	if len(splits) > 0 {
 		last := splits[len(splits)-1]
-		owned = fsm.Slots{First: last.GetParentFirst(), End: last.GetFirst()}
+		owned = machine.Slots{First: last.GetParentFirst(), End: last.GetFirst()}
 	} else if origin := r.machine.Origin(); origin != nil {
-		owned = fsm.ChildSlots(origin)
+		owned = machine.ChildSlots(origin)
 	} else if owned.Len() == 0 { // this node has no catalog yet
 		_, leading := r.group.Leading()
 		return leading
@@ -51,7 +52,7 @@ func (r *replica) ownsAtMost(slots fsm.Slots, splits []*statev1.Split) bool {
 
 // behindSplit is the error of a replica that has yet to apply a split which its caller knows. Another replica may have.
 func (r *replica) behindSplit() error {
-	e := fsm.Errorf(typesv1.Reason_REASON_WRONG_TARGET, "the replica of shard %d on this node has not caught up with a split yet: try again", r.id)
+	e := refusal.Errorf(typesv1.Reason_REASON_WRONG_TARGET, "the replica of shard %d on this node has not caught up with a split yet: try again", r.id)
 	e.Shard = r.id
 	return e
 }

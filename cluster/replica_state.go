@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/node/effort"
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
 	"github.com/spexio/spex/shard/store"
@@ -79,7 +80,7 @@ func (r *replica) checkReads() error {
 	if r.state == nil || r.state.Err() == nil {
 		return nil
 	}
-	e := fsm.Errorf(typesv1.Reason_REASON_GROUP_HALTED, "shard %d halted on node %s: %v", r.id, r.node.cfg.Self.GetId(), r.state.Err())
+	e := refusal.Errorf(typesv1.Reason_REASON_GROUP_HALTED, "shard %d halted on node %s: %v", r.id, r.node.cfg.Self.GetId(), r.state.Err())
 	e.Shard, e.NotApplied = r.id, false
 	return e
 }

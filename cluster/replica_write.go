@@ -5,9 +5,12 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -85,7 +88,7 @@ func (r *replica) serveKind(ctx context.Context, req *peerv1.ForwardRequest) (*p
 		_, err := r.write(ctx, &statev1.Command{Kind: &statev1.Command_CountRecords{CountRecords: kind.CountRecords}})
 		return &peerv1.ForwardResponse{}, err
 	}
-	return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "a request of an unknown kind was forwarded: the nodes run different releases")
+	return nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "a request of an unknown kind was forwarded: the nodes run different releases")
 }
 
 // write proposes one command of a client.
@@ -123,10 +126,10 @@ func (r *replica) beginInstance(ctx context.Context, req beginning, principal st
 	if err := r.leads(); err != nil {
 		return nil, err
 	}
-	key := fsm.SpecKey{Namespace: req.GetNamespace(), Name: req.GetSpec(), Version: req.GetSpecVersion()}
+	key := machine.SpecKey{Namespace: req.GetNamespace(), Name: req.GetSpec(), Version: req.GetSpecVersion()}
 	for attempt := 0; ; attempt++ {
 		applied, err := r.write(ctx, cmd)
-		switch reason := fsm.ReasonOf(err); {
+		switch reason := refusal.ReasonOf(err); {
 		case err == nil:
 			return r.awaitVerdict(ctx, applied.value.(*fsm.StepResult)), nil
 		case reason == typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED && attempt < 3:
@@ -151,7 +154,7 @@ func (r *replica) beginInstance(ctx context.Context, req beginning, principal st
 
 // catchUp reads the catalog linearizably and brings the shard to the mode that the catalog
 // has for a model. It reports whether the model exists.
-func (r *replica) catchUp(ctx context.Context, key fsm.SpecKey) (exists bool, err error) {
+func (r *replica) catchUp(ctx context.Context, key machine.SpecKey) (exists bool, err error) {
 	if err := r.node.catalog.refresh(ctx); err != nil {
 		return false, err
 	}
@@ -160,14 +163,14 @@ func (r *replica) catchUp(ctx context.Context, key fsm.SpecKey) (exists bool, er
 		return false, nil
 	}
 	// FollowCatalog does nothing if the shard has followed the catalog in the meantime.
-	return true, notApplied(inDoubt(r.follower().FollowCatalog(ctx, []fsm.ModelStatus{m})))
+	return true, notApplied(inDoubt(r.follower().FollowCatalog(ctx, []catalog.ModelStatus{m})))
 }
 
 func (r *replica) leads() error {
 	if _, ok := r.group.Leading(); ok {
 		return nil
 	}
-	e := fsm.Errorf(typesv1.Reason_REASON_NOT_LEADER, "this node does not lead shard %d", r.id)
+	e := refusal.Errorf(typesv1.Reason_REASON_NOT_LEADER, "this node does not lead shard %d", r.id)
 	e.Shard = r.id
 	if id, ok := r.group.Leader(); ok && id != r.node.cfg.Self.GetId() {
 		e.LeaderID = id

@@ -13,7 +13,7 @@ const retireEvery = time.Second
 
 // retireLoop begins to retire the oldest versions of a specification that has more versions
 // than the cluster is set to keep. It does so while this node leads the catalog.
-func (c *catalog) retireLoop(ctx context.Context) {
+func (c *catalogReplica) retireLoop(ctx context.Context) {
 	var done uint64 // the revision of the agenda before the last round that succeeded
 	c.whileLeading(ctx, leaderWork{every: retireEvery, lead: func(ctx context.Context, _ uint64) bool {
 		revision := c.agenda.revision()
@@ -29,7 +29,7 @@ func (c *catalog) retireLoop(ctx context.Context) {
 	}})
 }
 
-func (c *catalog) retireOldVersions(ctx context.Context) error {
+func (c *catalogReplica) retireOldVersions(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.node.cfg.RouteBudget)
 	defer cancel()
 	begun, err := models.RetireOldVersions(ctx, c.machine, c.propose)

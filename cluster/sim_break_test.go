@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/testkit/long"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -59,7 +60,7 @@ const (
 )
 
 // acknowledgeEarly applies an entry to a copy of the leader's state, and drops the entry.
-func (w *world) acknowledgeEarly(r *logReplica, e logEntry) ([]fsm.Result, bool) {
+func (w *world) acknowledgeEarly(r *logReplica, e logEntry) ([]machine.Result, bool) {
 	if r.log.id == 0 || r.applied != len(r.log.entries) || len(r.disk.tail) > 0 {
 		return nil, false
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/clock"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -21,20 +23,20 @@ type checks struct {
 	w *world
 	// shards and catalog have applied every committed entry.
 	shards  map[uint32]*fsm.Shard
-	catalog *fsm.Catalog
+	catalog *catalog.Catalog
 
-	steps    map[fsm.StepRef]*checkedStep
+	steps    map[machine.StepRef]*checkedStep
 	all      []*checkedStep
 	requests map[string]*checkedStep
 	runs     map[runKey]*checkedRun
 	// versions has the states that each identifier was in, in order.
-	versions map[fsm.Key][]checkedVersion
+	versions map[machine.Key][]checkedVersion
 	// holds has, by request id, the steps that are or were held. byEvent has, by event time,
 	// the request ids of steps that may be held.
 	holds   map[string]*checkedHold
 	byEvent map[int64]string
 	// timed has the identifiers to which a step with an event time was sent.
-	timed map[fsm.Key]bool
+	timed map[machine.Key]bool
 	// drops has the request ids of the steps that were dropped when they arrived.
 	drops map[string]bool
 	// causes has the request ids that steps have named.
@@ -49,7 +51,7 @@ type checks struct {
 }
 
 type checkedStep struct {
-	ref              fsm.StepRef
+	ref              machine.StepRef
 	shard            uint32
 	index            uint64
 	from, action, to string
@@ -67,7 +69,7 @@ type checkedStep struct {
 }
 
 type runKey struct {
-	key         fsm.Key
+	key         machine.Key
 	incarnation uint64
 }
 
@@ -86,9 +88,9 @@ type checkedVersion struct {
 
 func newChecks(w *world) *checks {
 	return &checks{
-		w: w, shards: map[uint32]*fsm.Shard{}, catalog: fsm.NewCatalog(), steps: map[fsm.StepRef]*checkedStep{}, requests: map[string]*checkedStep{},
-		runs: map[runKey]*checkedRun{}, versions: map[fsm.Key][]checkedVersion{}, logTime: map[uint32]int64{}, holds: map[string]*checkedHold{}, byEvent: map[int64]string{}, verdict: map[string]typesv1.Verdict{},
-		drops: map[string]bool{}, causes: map[string]bool{}, timed: map[fsm.Key]bool{}, refused: map[string]uint64{},
+		w: w, shards: map[uint32]*fsm.Shard{}, catalog: catalog.New(), steps: map[machine.StepRef]*checkedStep{}, requests: map[string]*checkedStep{},
+		runs: map[runKey]*checkedRun{}, versions: map[machine.Key][]checkedVersion{}, logTime: map[uint32]int64{}, holds: map[string]*checkedHold{}, byEvent: map[int64]string{}, verdict: map[string]typesv1.Verdict{},
+		drops: map[string]bool{}, causes: map[string]bool{}, timed: map[machine.Key]bool{}, refused: map[string]uint64{},
 	}
 }
 
@@ -167,7 +169,7 @@ func (c *checks) entry(shard uint32, index uint64, e logEntry) {
 				request = cmd.GetPrincipal()
 			}
 			// Held steps may have waited only for this request to arrive. They come before its step.
-			before := slices.DeleteFunc(slices.Clone(v.Released()), func(ref fsm.StepRef) bool { return ref.Seq > v.Ref.Seq })
+			before := slices.DeleteFunc(slices.Clone(v.Released()), func(ref machine.StepRef) bool { return ref.Seq > v.Ref.Seq })
 			c.freed(shard, index, before)
 			switch {
 			case v.Held != nil:
@@ -201,7 +203,7 @@ func (c *checks) entry(shard uint32, index uint64, e logEntry) {
 			}
 		case *fsm.DeleteResult:
 			if v.Deleted && !v.Duplicate {
-				c.ended(fsm.KeyOf(cmd.GetDeleteInstance().GetKey()), v.Incarnation, index, "deleted")
+				c.ended(machine.KeyOf(cmd.GetDeleteInstance().GetKey()), v.Incarnation, index, "deleted")
 			}
 		}
 	}
@@ -289,7 +291,7 @@ func (c *checks) recompute(shard uint32, s *checkedStep, j *typesv1.Judgement) t
 	if j.GetCauseSeq() != 0 {
 		t.From = j.GetCauseState()
 	}
-	key := fsm.SpecKey{Namespace: "default", Name: specName, Version: j.GetSpecVersion()}
+	key := machine.SpecKey{Namespace: "default", Name: specName, Version: j.GetSpecVersion()}
 	cached := fmt.Sprintf("%d/%v/%d/%d/%v", shard, key, j.GetModelVersion(), j.GetPendingVersion(), t)
 	if v, ok := c.verdict[cached]; ok {
 		return v
@@ -314,7 +316,7 @@ func (c *checks) recompute(shard uint32, s *checkedStep, j *typesv1.Judgement) t
 const clockSlack = 2 * (clock.MaxOffset + goodSkew)
 
 // fired checks that timeouts are neither early nor repeated (I5).
-func (c *checks) fired(shard uint32, ref fsm.StepRef) {
+func (c *checks) fired(shard uint32, ref machine.StepRef) {
 	c.w.counts["timeouts"]++
 	s, run := c.steps[ref], c.runs[runKey{ref.Key, ref.Incarnation}]
 	switch {
@@ -333,7 +335,7 @@ func (c *checks) fired(shard uint32, ref fsm.StepRef) {
 	}
 }
 
-func (c *checks) pruned(shard uint32, index uint64, ref fsm.StepRef) {
+func (c *checks) pruned(shard uint32, index uint64, ref machine.StepRef) {
 	c.w.counts["prunes"]++
 	s, run := c.steps[ref], c.runs[runKey{ref.Key, ref.Incarnation}]
 	switch {
@@ -345,7 +347,7 @@ func (c *checks) pruned(shard uint32, index uint64, ref fsm.StepRef) {
 	c.ended(ref.Key, ref.Incarnation, index, "pruned")
 }
 
-func (c *checks) ended(key fsm.Key, incarnation, index uint64, how string) {
+func (c *checks) ended(key machine.Key, incarnation, index uint64, how string) {
 	c.w.counts[how]++
 	run := c.runs[runKey{key, incarnation}]
 	if run == nil || run.ended {
@@ -357,7 +359,7 @@ func (c *checks) ended(key fsm.Key, incarnation, index uint64, how string) {
 }
 
 // at returns what an identifier was at an index of its shard.
-func (c *checks) at(key fsm.Key, index uint64) (v checkedVersion) {
+func (c *checks) at(key machine.Key, index uint64) (v checkedVersion) {
 	for _, next := range c.versions[key] {
 		if next.index > index {
 			break
@@ -368,7 +370,7 @@ func (c *checks) at(key fsm.Key, index uint64) (v checkedVersion) {
 }
 
 // since reports whether an identifier met want at an index, or at any time after it.
-func (c *checks) since(key fsm.Key, index uint64, want func(checkedVersion) bool) bool {
+func (c *checks) since(key machine.Key, index uint64, want func(checkedVersion) bool) bool {
 	return want(c.at(key, index)) || slices.ContainsFunc(c.versions[key], func(v checkedVersion) bool { return v.index > index && want(v) })
 }
 

@@ -11,8 +11,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -25,25 +26,25 @@ const (
 )
 
 // simSpec is the version of the specification that all clients use.
-var simSpec = fsm.SpecKey{Namespace: "default", Name: specName, Version: 1}
+var simSpec = machine.SpecKey{Namespace: "default", Name: specName, Version: 1}
 
 // clients send requests to nodes, and retry with the same request id if they do not know the
 // outcome. They compare the answers with the committed entries.
 type clients struct {
 	w    *world
-	keys []fsm.Key
+	keys []machine.Key
 	// open are writes without a definite answer, and done those with one.
 	open, done []*write
 	number     uint64
 	// floor is the newest index of each shard that an answer contained.
 	floor map[uint32]uint64
 	// promised has request ids that steps follow from and that no request has used yet.
-	promised map[fsm.Key]string
+	promised map[machine.Key]string
 }
 
 // write is one request of a client.
 type write struct {
-	key     fsm.Key
+	key     machine.Key
 	request string
 	what    string
 	// expects is the sequence number that the request expects for its step; 0 means any.
@@ -67,9 +68,9 @@ type answer struct {
 }
 
 func newClients(w *world) *clients {
-	c := &clients{w: w, floor: map[uint32]uint64{}, promised: map[fsm.Key]string{}}
+	c := &clients{w: w, floor: map[uint32]uint64{}, promised: map[machine.Key]string{}}
 	for i := range 6 {
-		c.keys = append(c.keys, fsm.Key{Namespace: "default", ID: fmt.Sprintf("order-%d", i)})
+		c.keys = append(c.keys, machine.Key{Namespace: "default", ID: fmt.Sprintf("order-%d", i)})
 	}
 	return c
 }
@@ -110,7 +111,7 @@ func (c *clients) act() {
 }
 
 // newWrite creates a write that mostly fits the present state of the instance.
-func (c *clients) newWrite(key fsm.Key) *write {
+func (c *clients) newWrite(key machine.Key) *write {
 	now := c.w.check.at(key, ^uint64(0))
 	wr := &write{key: key, request: c.requestID()}
 	switch n := c.w.rng.IntN(40); {
@@ -166,7 +167,7 @@ func (c *clients) makeStep(wr *write, now checkedVersion) {
 	wr.what = fmt.Sprintf("step %s %s %s", wr.key.ID, req.Action, req.ToState)
 	wr.call = func(ctx context.Context, n *Node) (*answer, error) {
 		res := n.Transitions(ctx, []*spexv1.TransitionRequest{proto.CloneOf(req)})[0]
-		if e := fsm.ErrorFromDetail(res.GetError()); e != nil {
+		if e := refusal.FromDetail(res.GetError()); e != nil {
 			return nil, e
 		}
 		return &answer{step: res.GetResponse()}, nil
@@ -240,7 +241,7 @@ func (c *clients) settle(wr *write) {
 // failed records an error. A refusal ends the request, and must fit the state that the
 // instance was in (see refused).
 func (c *clients) failed(wr *write, floor uint64, err error) {
-	var e *fsm.Error
+	var e *refusal.Error
 	switch {
 	case !errors.As(err, &e):
 		wr.unsure = true
@@ -261,7 +262,7 @@ func (c *clients) failed(wr *write, floor uint64, err error) {
 
 // refused checks a refusal. A refusal ends the request, so its reason must be a state that
 // the instance was in at some time since the request was sent, and not where its shard is (I9).
-func (c *clients) refused(wr *write, floor uint64, e *fsm.Error) {
+func (c *clients) refused(wr *write, floor uint64, e *refusal.Error) {
 	why := func(checkedVersion) bool { return false }
 	switch e.Reason {
 	case typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND:
@@ -283,7 +284,7 @@ func (c *clients) refused(wr *write, floor uint64, e *fsm.Error) {
 // answered checks the answer about a step (I1, I2, I3).
 func (c *clients) answered(wr *write, shard uint32, floor uint64, a *answer) {
 	got := a.step
-	ref := fsm.StepRef{Key: wr.key, Incarnation: got.GetIncarnation(), Seq: got.GetSeq()}
+	ref := machine.StepRef{Key: wr.key, Incarnation: got.GetIncarnation(), Seq: got.GetSeq()}
 	s := c.w.check.steps[ref]
 	switch own := c.w.check.requests[wr.request]; {
 	case s == nil:
@@ -341,7 +342,7 @@ func (c *clients) deleted(wr *write, shard uint32, floor uint64, a *answer) {
 }
 
 // get reads an instance and checks that the read misses nothing (I4).
-func (c *clients) get(key fsm.Key) {
+func (c *clients) get(key machine.Key) {
 	nodes := c.w.up()
 	if len(nodes) == 0 {
 		return
@@ -359,7 +360,7 @@ func (c *clients) get(key fsm.Key) {
 	if at.dead {
 		return
 	}
-	if fsm.ReasonOf(err) == typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND {
+	if refusal.ReasonOf(err) == typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND {
 		c.w.counts["reads"]++
 		if !c.w.check.since(key, floor, absent) {
 			c.w.fail("%s was not found, and was there all the time since %d (I4)", key.ID, floor)

@@ -7,7 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
@@ -49,10 +50,10 @@ func (r *logReplica) ProposeAll(ctx context.Context, cmds []*statev1.Command) ([
 		if i == 0 {
 			return nil, err
 		}
-		var e *fsm.Error
+		var e *refusal.Error
 		errors.As(err, &e)
 		for range part {
-			applied = append(applied, shard.Applied{Result: fsm.Result{Err: e}})
+			applied = append(applied, shard.Applied{Result: machine.Result{Err: e}})
 		}
 		part := *e
 		part.NotApplied = false
@@ -179,7 +180,7 @@ func (r *logReplica) Snapshot(context.Context) error {
 	return nil
 }
 
-func (r *logReplica) CommonView(time.Duration) fsm.Snapshot { return r.cfg.Machine.Snapshot() }
+func (r *logReplica) CommonView(time.Duration) machine.Snapshot { return r.cfg.Machine.Snapshot() }
 
 func (r *logReplica) RefuseGrowth(string) {}
 

@@ -7,8 +7,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/reports"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -19,7 +21,7 @@ const simHold = 20 * time.Second
 
 // checkedHold is a step that is or was held.
 type checkedHold struct {
-	key     fsm.Key
+	key     machine.Key
 	shard   uint32
 	request string
 }
@@ -64,7 +66,7 @@ func (c *clients) waits(wr *write) {
 }
 
 // freed records the held steps that got their sequence numbers in an entry.
-func (c *checks) freed(shard uint32, index uint64, refs []fsm.StepRef) {
+func (c *checks) freed(shard uint32, index uint64, refs []machine.StepRef) {
 	for _, ref := range refs {
 		c.w.counts["freed"]++
 		res, known := c.shard(shard).Answer(ref)
@@ -128,9 +130,9 @@ func (c *clients) wasDropped(wr *write) {
 // withdrawn reports whether the shard has announced that a missing step excuses a step. A retry of that step is then answered as ok.
 // Only a step with an event time can come too late or be lost here, so the instance must have been sent one.
 func (c *checks) withdrawn(s *checkedStep) bool {
-	page := c.shard(s.shard).Reports(0, fsm.ReportFilter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_WITHDRAWN}}, 1<<20)
+	page := c.shard(s.shard).Reports(0, reports.Filter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_WITHDRAWN}}, 1<<20)
 	for _, r := range page.Reports {
-		if fsm.StepRefOf(r.Step) == s.ref && r.Finding.GetReason() == typesv1.UncheckedReason_UNCHECKED_REASON_MISSING_STEP {
+		if machine.StepRefOf(r.Step) == s.ref && r.Finding.GetReason() == typesv1.UncheckedReason_UNCHECKED_REASON_MISSING_STEP {
 			c.w.trace("%v was withdrawn for a step that is %s", s.ref, r.Finding.GetText())
 			return c.timed[s.ref.Key]
 		}
@@ -148,7 +150,7 @@ func (c *checks) holdsAtRest() {
 		}
 	}
 	for id := uint32(1); id <= c.w.shards; id++ {
-		page := c.shard(id).Reports(0, fsm.ReportFilter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_LOST_STEP}}, 1<<20)
+		page := c.shard(id).Reports(0, reports.Filter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_LOST_STEP}}, 1<<20)
 		lost += len(page.Reports)
 		entries, _ := c.shard(id).Ledger(c.w.clients.keys[0].Namespace, "")
 		for _, e := range entries { // only the steps that follow others have event times

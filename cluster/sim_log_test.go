@@ -10,7 +10,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
@@ -108,7 +110,7 @@ func majority(of []string, list []*logReplica) bool { return len(list) > len(of)
 
 // commitEntry writes an entry to the leader's disk. If the leader reaches a majority, it
 // commits the entry and all before it.
-func (l *abstractLog) commitEntry(r *logReplica, e logEntry) (results []fsm.Result, ok bool) {
+func (l *abstractLog) commitEntry(r *logReplica, e logEntry) (results []machine.Result, ok bool) {
 	r.disk.tail = append(r.disk.tail, &e)
 	if !l.commitTail(r) {
 		l.spread(r)
@@ -227,7 +229,7 @@ func (l *abstractLog) resign(r *logReplica) {
 }
 
 // applyTo applies the entries up to n and returns the results of the last one.
-func (r *logReplica) applyTo(n int) (results []fsm.Result) {
+func (r *logReplica) applyTo(n int) (results []machine.Result) {
 	r.commit = max(r.commit, n)
 	for r.applied < n {
 		e := r.log.entries[r.applied]
@@ -268,7 +270,7 @@ func (r *logReplica) compare() {
 func (r *logReplica) encode(cmds []*statev1.Command) []byte {
 	cmds, now := r.log.w.mistaken(r, cmds, r.cfg.Now())
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(&statev1.Entry{
-		FeatureLevel: fsm.FeatureLevel, TimeUnixNano: now.UnixNano(), Commands: cmds,
+		FeatureLevel: feature.Newest, TimeUnixNano: now.UnixNano(), Commands: cmds,
 	})
 	if err != nil {
 		r.log.w.fail("encode an entry: %v", err)
@@ -276,11 +278,11 @@ func (r *logReplica) encode(cmds []*statev1.Command) []byte {
 	return data
 }
 
-func (r *logReplica) err(reason typesv1.Reason, notApplied bool, format string, args ...any) *fsm.Error {
-	return &fsm.Error{Reason: reason, Message: fmt.Sprintf(format, args...), Shard: r.log.id, NotApplied: notApplied}
+func (r *logReplica) err(reason typesv1.Reason, notApplied bool, format string, args ...any) *refusal.Error {
+	return &refusal.Error{Reason: reason, Message: fmt.Sprintf(format, args...), Shard: r.log.id, NotApplied: notApplied}
 }
 
-func (r *logReplica) notLeader() *fsm.Error {
+func (r *logReplica) notLeader() *refusal.Error {
 	e := r.err(typesv1.Reason_REASON_NOT_LEADER, true, "%s does not lead group %d", r.proc.id, r.log.id)
 	if r.leader != r.proc.id {
 		e.LeaderID = r.leader
@@ -288,7 +290,7 @@ func (r *logReplica) notLeader() *fsm.Error {
 	return e
 }
 
-func (r *logReplica) unknown(why string) *fsm.Error {
+func (r *logReplica) unknown(why string) *refusal.Error {
 	return r.err(typesv1.Reason_REASON_OUTCOME_UNKNOWN, false, "the outcome is unknown: %s", why)
 }
 
@@ -306,7 +308,7 @@ func (r *logReplica) usable(ctx context.Context) error {
 }
 
 // write commits an entry, or fails to; the seed decides.
-func (r *logReplica) write(ctx context.Context, e logEntry) (index uint64, results []fsm.Result, err error) {
+func (r *logReplica) write(ctx context.Context, e logEntry) (index uint64, results []machine.Result, err error) {
 	l, w := r.log, r.log.w
 	w.interleave()
 	if err := r.usable(ctx); err != nil {

@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -16,7 +16,7 @@ type worldPeers struct {
 	proc *worldProc
 }
 
-var errUnanswered = &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: "the peer did not answer"}
+var errUnanswered = &refusal.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: "the peer did not answer"}
 
 // target returns the process of another node, if it can be reached.
 func (p *worldPeers) target(to string) *worldProc {

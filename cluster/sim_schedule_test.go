@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -218,11 +218,11 @@ func (w *world) belong(ctx context.Context, p *worldProc) {
 			// The node knows no other. In a real cluster it learns from gossip who leads the catalog.
 			var resp *peerv1.ProposeResponse
 			resp, err = p.node.cfg.Peers.Propose(call, l.proc.id, &peerv1.ProposeRequest{Target: &peerv1.Target{Group: store.CatalogGroup}, Command: p.node.registration()})
-			if e := fsm.ErrorFromDetail(resp.GetError()); err == nil && e != nil {
+			if e := refusal.FromDetail(resp.GetError()); err == nil && e != nil {
 				err = e
 			}
 		}
-		told = fsm.ReasonOf(err) == typesv1.Reason_REASON_NODE_REMOVED
+		told = refusal.ReasonOf(err) == typesv1.Reason_REASON_NODE_REMOVED
 	}
 	if n := w.nodes[id]; told && n.proc == p {
 		if !w.isGone(id) {

@@ -9,9 +9,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
@@ -98,7 +98,7 @@ func (r *replica) splitAmongVoters(ctx context.Context, s *statev1.Split) error 
 // holdSplits keeps the shard from splitting until release is called, so that its members can change. It fails during a split.
 func (r *replica) holdSplits() (release func(), err error) {
 	if r.dividing() || !r.reshaping.TryRLock() {
-		return nil, fsm.Errorf(typesv1.Reason_REASON_PLACEMENT_CHANGED, "the members were not changed: shard %d is being split", r.id)
+		return nil, refusal.Errorf(typesv1.Reason_REASON_PLACEMENT_CHANGED, "the members were not changed: shard %d is being split", r.id)
 	}
 	return r.reshaping.RUnlock, nil
 }

@@ -3,10 +3,11 @@ package cluster
 import (
 	"context"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -27,12 +28,12 @@ type chosenVersion struct {
 
 // wantedVersion is a specification as a step names it, and whether the step may begin an instance.
 type wantedVersion struct {
-	key    fsm.SpecKey
+	key    machine.SpecKey
 	begins bool
 }
 
 func versionWantedBy(r *spexv1.TransitionRequest) wantedVersion {
-	return wantedVersion{fsm.SpecKey{Namespace: r.GetNamespace(), Name: r.GetSpec(), Version: r.GetSpecVersion()}, protocol.MayBegin(r)}
+	return wantedVersion{machine.SpecKey{Namespace: r.GetNamespace(), Name: r.GetSpec(), Version: r.GetSpecVersion()}, protocol.MayBegin(r)}
 }
 
 // chosenVersions has the versions for the steps of one request.
@@ -64,7 +65,7 @@ func (r *replica) chooseVersions(ctx context.Context, steps []*batch.Step) (chos
 			current = true
 		}
 		if wanted.begins && v.refused == "" {
-			if err := r.prepareVersion(ctx, fsm.SpecKey{Namespace: wanted.key.Namespace, Name: wanted.key.Name, Version: v.version}); err != nil {
+			if err := r.prepareVersion(ctx, machine.SpecKey{Namespace: wanted.key.Namespace, Name: wanted.key.Name, Version: v.version}); err != nil {
 				return nil, err
 			}
 		}
@@ -82,7 +83,7 @@ func (r *replica) chooseVersions(ctx context.Context, steps []*batch.Step) (chos
 
 // versionFor asks this node's replica of the catalog. doubtful is set if the result would refuse a new instance, which only a
 // current replica may do.
-func (r *replica) versionFor(key fsm.SpecKey) (v chosenVersion, doubtful bool) {
+func (r *replica) versionFor(key machine.SpecKey) (v chosenVersion, doubtful bool) {
 	v.version, v.refused = r.node.catalog.machine.VersionForNew(key.Namespace, key.Name, key.Version)
 	key.Version = v.version
 	onShard, _ := r.machine.Spec(key)
@@ -90,7 +91,7 @@ func (r *replica) versionFor(key fsm.SpecKey) (v chosenVersion, doubtful bool) {
 }
 
 // prepareVersion gives the shard a version, with its model if the catalog has one.
-func (r *replica) prepareVersion(ctx context.Context, key fsm.SpecKey) error {
+func (r *replica) prepareVersion(ctx context.Context, key machine.SpecKey) error {
 	onShard, _ := r.machine.Spec(key)
 	if !onShard.Installed && !onShard.Dropped {
 		if err := r.installSpec(ctx, key); err != nil {
@@ -117,14 +118,14 @@ func (r *replica) complete(o *statev1.Observation, req *spexv1.TransitionRequest
 }
 
 // refusalOf returns the error of a step that the shard has refused.
-func (r *replica) refusalOf(s *batch.Step, step *statev1.Step, err *fsm.Error) *typesv1.ErrorDetail {
+func (r *replica) refusalOf(s *batch.Step, step *statev1.Step, err *refusal.Error) *typesv1.ErrorDetail {
 	switch o := step.GetObservation(); {
 	case o.GetBehind() != nil && s.Behind.Err != nil,
 		// The child would not know that the step before this one has failed.
 		err.MovedTo != 0 && s.Behind != nil && s.Behind.Err != nil:
 		return batch.Skipped(s.Behind.Err)
 	case err.Reason == typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND && o.GetRefused() == "" && s.Request.GetSpecVersion() == 0:
-		err = fsm.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED, "a newer version of the specification %q has just replaced version %d: try again", o.GetSpec(), o.GetSpecVersion())
+		err = refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED, "a newer version of the specification %q has just replaced version %d: try again", o.GetSpec(), o.GetSpecVersion())
 	case err.Reason == typesv1.Reason_REASON_MEMORY:
 		err.Shard = r.id
 	}

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/batch"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -22,9 +22,9 @@ type changingLeaders struct {
 
 func (p changingLeaders) Forward(_ context.Context, to string, _ *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
 	if to == "old" {
-		return nil, &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, LeaderID: "new", NotApplied: !p.inDoubt}
+		return nil, &refusal.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, LeaderID: "new", NotApplied: !p.inDoubt}
 	}
-	refusal := fsm.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "full")
+	refusal := refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "full")
 	if p.whole {
 		return nil, refusal
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cluster/internal/route"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
@@ -56,8 +56,8 @@ func TestAStuckCatalogEndsTheNode(t *testing.T) {
 // TestATransferIsNotRepeated: the router does not repeat a leadership transfer that failed,
 // unless the node that it asked was only not the leader.
 func TestATransferIsNotRepeated(t *testing.T) {
-	failed := &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: "leadership was not transferred"}
-	elsewhere := &fsm.Error{Reason: typesv1.Reason_REASON_NOT_LEADER, LeaderID: "b", NotApplied: true}
+	failed := &refusal.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: "leadership was not transferred"}
+	elsewhere := &refusal.Error{Reason: typesv1.Reason_REASON_NOT_LEADER, LeaderID: "b", NotApplied: true}
 	for _, tc := range []struct {
 		what    route.Effect
 		answers []error

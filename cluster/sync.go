@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
@@ -127,7 +128,7 @@ type installation struct {
 // installSpec installs a version of a specification and its model on the shard, unless the
 // shard has them. Concurrent callers share one installation. It continues after their
 // contexts have ended, since a large specification may take longer than their deadlines.
-func (r *replica) installSpec(ctx context.Context, key fsm.SpecKey) error {
+func (r *replica) installSpec(ctx context.Context, key machine.SpecKey) error {
 	r.mu.Lock()
 	i := r.installs[key]
 	first := i == nil && r.ctx.Err() == nil
@@ -164,7 +165,7 @@ func (r *replica) installSpec(ctx context.Context, key fsm.SpecKey) error {
 // installSpecNow runs one installation. This node's replica of the catalog may have an older
 // mode of the model than the shard. The shard refuses the installation then, and
 // installSpecNow refreshes the catalog and tries again.
-func (r *replica) installSpecNow(ctx context.Context, key fsm.SpecKey) error {
+func (r *replica) installSpecNow(ctx context.Context, key machine.SpecKey) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*payloadBudgets*r.node.cfg.RouteBudget)
 	defer cancel()
 	for attempt := 0; ; attempt++ {
@@ -179,7 +180,7 @@ func (r *replica) installSpecNow(ctx context.Context, key fsm.SpecKey) error {
 		// The catalog may have changed since it was read, so have syncLoop compare again.
 		r.inStep.Store(0)
 		r.syncWake.Set()
-		switch reason := fsm.ReasonOf(err); {
+		switch reason := refusal.ReasonOf(err); {
 		case attempt == maxUploadAttempts:
 			return notApplied(inDoubt(err))
 		case reason == typesv1.Reason_REASON_UPLOAD_INCOMPLETE:

@@ -4,8 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -14,7 +15,7 @@ import (
 // raiseLoop raises the feature level of the cluster to that of this build, once every node
 // knows that level. Only the leader of the catalog does so, unless it holds upgrades. On every node, raiseLoop also
 // sets the level at which the node's groups write their entries.
-func (c *catalog) raiseLoop(ctx context.Context) {
+func (c *catalogReplica) raiseLoop(ctx context.Context) {
 	c.whileLeading(ctx, leaderWork{
 		// No change wakes the loop after a failure, so it also tries again at intervals.
 		every: time.Second, onChange: true,
@@ -29,9 +30,9 @@ func (c *catalog) raiseLoop(ctx context.Context) {
 				_, err := c.raise(call, "spex/upgrade")
 				cancel()
 				if err != nil && ctx.Err() == nil {
-					c.node.log.Info("could not raise the feature level of the cluster yet; the node tries again", "to", fsm.FeatureLevel, "error", err)
+					c.node.log.Info("could not raise the feature level of the cluster yet; the node tries again", "to", feature.Newest, "error", err)
 				} else if err == nil {
-					c.node.log.Info("the feature level of the cluster was raised: nodes of earlier releases can no longer take part", "from", cluster.FeatureLevel, "to", fsm.FeatureLevel)
+					c.node.log.Info("the feature level of the cluster was raised: nodes of earlier releases can no longer take part", "from", cluster.FeatureLevel, "to", feature.Newest)
 				}
 			}
 			return false
@@ -40,34 +41,34 @@ func (c *catalog) raiseLoop(ctx context.Context) {
 }
 
 // mayRaise reports whether every node of the cluster knows the level of this build.
-func (c *catalog) mayRaise(cluster fsm.Cluster) bool {
-	return cluster.ID != "" && cluster.FeatureLevel < fsm.FeatureLevel && c.checkNodesUpgraded() == nil
+func (c *catalogReplica) mayRaise(cluster catalog.Cluster) bool {
+	return cluster.ID != "" && cluster.FeatureLevel < feature.Newest && c.checkNodesUpgraded() == nil
 }
 
 // checkNodesUpgraded returns a refusal if a node does not know the level of this build.
-func (c *catalog) checkNodesUpgraded() error {
+func (c *catalogReplica) checkNodesUpgraded() error {
 	for _, node := range c.machine.Nodes() {
-		if node.GetFeatureLevel() < fsm.FeatureLevel {
-			return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but not %d: upgrade the node first",
-				node.GetName(), node.GetFeatureLevel(), fsm.FeatureLevel)
+		if node.GetFeatureLevel() < feature.Newest {
+			return refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but not %d: upgrade the node first",
+				node.GetName(), node.GetFeatureLevel(), feature.Newest)
 		}
 	}
 	return nil
 }
 
 // writeLevel is the feature level of the entries that the groups on this node write.
-func (c *catalog) writeLevel() uint32 {
-	return min(max(c.machine.Cluster().FeatureLevel, 1), fsm.FeatureLevel)
+func (c *catalogReplica) writeLevel() uint32 {
+	return min(max(c.machine.Cluster().FeatureLevel, 1), feature.Newest)
 }
 
 // raise raises the feature level of the cluster to that of this build. It refuses while a node does
 // not know that level. An empty principal stands for the caller.
-func (c *catalog) raise(ctx context.Context, principal string) (*fsm.CatalogResult, error) {
+func (c *catalogReplica) raise(ctx context.Context, principal string) (*catalog.Result, error) {
 	// The catalog checks again. But a node of feature level 1 would halt at the command.
 	if err := c.checkNodesUpgraded(); err != nil {
 		return nil, err
 	}
-	return c.propose(ctx, &statev1.Command{Principal: principal, Kind: &statev1.Command_RaiseFeatureLevel{RaiseFeatureLevel: &statev1.RaiseFeatureLevel{Level: fsm.FeatureLevel}}})
+	return c.propose(ctx, &statev1.Command{Principal: principal, Kind: &statev1.Command_RaiseFeatureLevel{RaiseFeatureLevel: &statev1.RaiseFeatureLevel{Level: feature.Newest}}})
 }
 
 // FinishUpgrade raises the feature level of the cluster to that of this build.
@@ -84,7 +85,7 @@ func (n *Node) FinishUpgrade(ctx context.Context, _ *spexv1.FinishUpgradeRequest
 }
 
 // needLevel reads the catalog linearizably, and refuses a call that some nodes may not know.
-func (c *catalog) needLevel(ctx context.Context, need uint32, call string) error {
+func (c *catalogReplica) needLevel(ctx context.Context, need uint32, call string) error {
 	if err := c.refresh(ctx); err != nil {
 		return err
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/placer"
 	"github.com/spexio/spex/cluster/internal/plan"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -14,7 +14,7 @@ import (
 // one would halt the catalog on a node of an earlier release.
 func (n *Node) listing() *statev1.Node {
 	node := proto.CloneOf(n.cfg.Self)
-	if n.catalog.machine.Cluster().FeatureLevel >= fsm.LevelZones {
+	if n.catalog.machine.Cluster().FeatureLevel >= feature.Zones {
 		node.Zone = n.cfg.Zone
 	}
 	return node

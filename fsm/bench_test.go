@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -47,9 +48,9 @@ func benchmarkSteps(b *testing.B, instances int, id func(time.Time, int) string,
 	}
 	l, s := newShardLog(b)
 	l.Do(installCommand(orderKey, machinetest.Inline(b, content(def)), learning, 1))
-	keys := make([]Key, instances)
+	keys := make([]machine.Key, instances)
 	for i := range keys {
-		keys[i] = Key{Namespace: "default", ID: machinetest.Numbered("spex-bench-1234abcd-", i*16)}
+		keys[i] = machine.Key{Namespace: "default", ID: machinetest.Numbered("spex-bench-1234abcd-", i*16)}
 		l.Do(initCommand(keys[i], &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id(l.Now, i)}))
 	}
 	sent := 0
@@ -131,7 +132,7 @@ func newShipments(b *testing.B) (*log, *Shard) {
 // ship adds n instances that have finished.
 func (l *log) ship(first, n int) {
 	for i := first; i < first+n; i++ {
-		key := Key{Namespace: "default", ID: machinetest.RequestID(base, i)}
+		key := machine.Key{Namespace: "default", ID: machinetest.RequestID(base, i)}
 		l.Now = l.Now.Add(time.Microsecond)
 		l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now, 3*i)}))
 		l.Do(stepCommand(key, "pay", "paid", &statev1.Step{RequestId: machinetest.RequestID(l.Now, 3*i+1)}))
@@ -191,7 +192,7 @@ func benchmarkRules(b *testing.B, text string, data map[string]string) {
 		cmds := make([]*statev1.Command, perEntry)
 		for i := range cmds {
 			sent++
-			cmds[i] = stepCommand(Key{Namespace: "default", ID: id(sent)}, "put", "open", &statev1.Step{RequestId: machinetest.RequestID(w.Now, sent), Data: string(rules.DataOf(data))})
+			cmds[i] = stepCommand(machine.Key{Namespace: "default", ID: id(sent)}, "put", "open", &statev1.Step{RequestId: machinetest.RequestID(w.Now, sent), Data: string(rules.DataOf(data))})
 		}
 		w.Now = w.Now.Add(time.Millisecond)
 		return machinetest.Encode(b, w.Now, cmds...)
@@ -210,7 +211,7 @@ func benchmarkRules(b *testing.B, text string, data map[string]string) {
 		}
 	}
 	b.ReportMetric(float64(processorTime(b)-before)/float64(b.N*perEntry), "cpu-ns/step")
-	if v, _ := w.s.Instance(Key{Namespace: "default", ID: id(0)}); v.Seq != uint64(sent/instances+1) {
+	if v, _ := w.s.Instance(machine.Key{Namespace: "default", ID: id(0)}); v.Seq != uint64(sent/instances+1) {
 		b.Fatalf("after %d steps, an instance has %d", sent, v.Seq)
 	}
 }

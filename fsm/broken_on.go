@@ -3,6 +3,7 @@
 package fsm
 
 import (
+	"github.com/spexio/spex/fsm/machine"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -20,7 +21,7 @@ func BreakOwnership(broken bool) { brokenOwnership = broken }
 
 // overwriteVerdict injects a bug for tests (brokenVerdicts): it replaces the verdict of a step that already has one.
 func overwriteVerdict(s *Shard, c *statev1.RecordVerdict) {
-	ref, j := StepRefOf(c.GetStep()), c.GetJudgement()
+	ref, j := machine.StepRefOf(c.GetStep()), c.GetJudgement()
 	rec := s.loadRecord(ref.Key)
 	if rec == nil || rec.Live == nil || rec.Live.Incarnation != ref.Incarnation || !rec.Live.History.Has(ref.Seq) {
 		return

@@ -39,7 +39,7 @@ func (s *Shard) earlyOutboxRows() earlyOutboxRowHandler {
 // holdOrRefuse checks whether a new request is an outbox row that must wait for other sources. If so, it holds the row, or refuses it so
 // that the relay sends it again, and returns the response and true. Otherwise it may first let an earlier held row adopt the instance, so
 // the caller must load the instance's record again. rec may be nil.
-func (g earlyOutboxRowHandler) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *statev1.Step) (res Result, waits bool) {
+func (g earlyOutboxRowHandler) holdOrRefuse(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step) (res machine.Result, waits bool) {
 	others, o := otherSourcesOf(c), c.GetObservation()
 	if others == typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED || g.entry.Level < feature.OutboxesWait {
 		return res, false
@@ -87,7 +87,7 @@ func outrunsOtherOutbox(in *judge.Instance, r *typesv1.Reading) bool {
 
 // beginsSurely reports whether an outbox row can start its unknown instance without a guess, so that it need not wait for earlier steps
 // from other sources. A row that may adopt can do so only if the instance must be new, or if its version is not installed.
-func (g earlyOutboxRowHandler) beginsSurely(key Key, c *statev1.Step) bool {
+func (g earlyOutboxRowHandler) beginsSurely(key machine.Key, c *statev1.Step) bool {
 	if !adopts(c) {
 		return mayBegin(c.GetObservation())
 	}
@@ -96,32 +96,32 @@ func (g earlyOutboxRowHandler) beginsSurely(key Key, c *statev1.Step) bool {
 }
 
 // versionToBegin returns the version of the specification with which the row c would begin its instance, or nil if the shard lacks it.
-func (g earlyOutboxRowHandler) versionToBegin(key Key, c *statev1.Step) *judge.SpecVersionState {
+func (g earlyOutboxRowHandler) versionToBegin(key machine.Key, c *statev1.Step) *judge.SpecVersionState {
 	o := c.GetObservation()
-	version, _ := g.shard.versionForNewInstance(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
+	version, _ := g.shard.versionForNewInstance(machine.SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
 	return version
 }
 
 // canHoldMore reports whether the shard can hold one more outbox row for an identifier. Such rows may use half of the memory for held
 // steps. A namespace may use only a quarter of what is still free of that half, so that each further namespace finds some capacity.
-func (g earlyOutboxRowHandler) canHoldMore(key Key) bool {
+func (g earlyOutboxRowHandler) canHoldMore(key machine.Key) bool {
 	left := MaxHeldBytes/2 - max(g.shard.heldBytes, g.shard.heldCount*minHeldStepBytes)
 	return g.shard.hasSpareHolds(key) && g.shard.heldByNamespace[key.Namespace] < left/4
 }
 
 // contenders returns the held outbox rows of an identifier that wait to adopt its instance, the earliest first. Only one of them will.
-func (g earlyOutboxRowHandler) contenders(key Key) []heldStep {
+func (g earlyOutboxRowHandler) contenders(key machine.Key) []heldStep {
 	return slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return !st.waitsToAdopt() })
 }
 
 // heldByTime returns a new list of the held steps of an identifier, sorted by when they happened.
-func (g earlyOutboxRowHandler) heldByTime(key Key) []heldStep {
+func (g earlyOutboxRowHandler) heldByTime(key machine.Key) []heldStep {
 	return slices.SortedStableFunc(slices.Values(g.shard.heldStepsOf(key).all()), func(a, b heldStep) int { return cmp.Compare(a.happened(), b.happened()) })
 }
 
 // adoptByFirst applies the held outbox rows that wait to adopt an unknown instance, the earliest first, until one has adopted it. The
 // identifier's other held steps follow in the order of their times. It returns the steps that were stored.
-func (g earlyOutboxRowHandler) adoptByFirst(key Key) (took []StepRef) {
+func (g earlyOutboxRowHandler) adoptByFirst(key machine.Key) (took []machine.StepRef) {
 	for list := g.contenders(key); len(list) > 0 && g.shard.loadRecord(key).Instance() == nil; list = g.contenders(key) {
 		first := g.firstContender(key, list)
 		g.shard.setHeld(key, slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return st.cmd == first.cmd }))
@@ -134,7 +134,7 @@ func (g earlyOutboxRowHandler) adoptByFirst(key Key) (took []StepRef) {
 // firstContender chooses the held outbox row that is to adopt an instance, from a list that is sorted by time. That is the earliest row,
 // unless the first row of another outbox is within the clock tolerance of it, and comes before it by the specification. The choice matters,
 // since no replay corrects an adoption.
-func (g earlyOutboxRowHandler) firstContender(key Key, list []heldStep) heldStep {
+func (g earlyOutboxRowHandler) firstContender(key machine.Key, list []heldStep) heldStep {
 	first, version := list[0], g.versionToBegin(key, list[0].cmd)
 	if version == nil {
 		return first

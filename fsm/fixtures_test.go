@@ -11,11 +11,15 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -46,13 +50,13 @@ type tills struct {
 	*log
 	s        *Shard
 	catalog  *log
-	c        *Catalog
-	newest   SpecKey
+	c        *catalog.Catalog
+	newest   machine.SpecKey
 	requests int
 	read     uint64
 }
 
-func newTills(t testing.TB, rest string) *tills { return newTillsAt(t, FeatureLevel, rest) }
+func newTills(t testing.TB, rest string) *tills { return newTillsAt(t, feature.Newest, rest) }
 
 func newTillsAt(t testing.TB, level uint32, rest string) *tills {
 	w := &tills{}
@@ -77,7 +81,7 @@ func (w *tills) apply(rest string) {
 	w.Helper()
 	i := w.introduction(rest)
 	res := w.catalog.Do(&statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: &statev1.IntroduceSpecification{Namespace: "default", Name: "till", Payload: machinetest.Inline(w, i)}}})
-	w.newest = SpecKey{Namespace: "default", Name: "till", Version: res.(*CatalogResult).Version}
+	w.newest = machine.SpecKey{Namespace: "default", Name: "till", Version: res.(*catalog.Result).Version}
 	m, status, _ := w.c.ModelContent(w.newest, 0)
 	table, _ := FrontierTableOf(i.Specification)
 	w.Do(installCommand(w.newest, machinetest.Inline(w, &statev1.SpecificationContent{Specification: i.Specification, Model: m, FrontierTable: table}), status.Mode, 1))
@@ -85,7 +89,7 @@ func (w *tills) apply(rest string) {
 
 // begin begins an instance, and sends steps.
 func (w *tills) begin(id string, steps ...string) {
-	w.Do(initCommand(Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "till", SpecVersion: w.newest.Version}))
+	w.Do(initCommand(machine.Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "till", SpecVersion: w.newest.Version}))
 	for _, st := range steps {
 		w.step(id, st)
 	}
@@ -99,7 +103,7 @@ func (w *tills) command(id, text string) *statev1.Command {
 	}
 	action, to, _ := strings.Cut(words[0], ">")
 	w.requests++
-	return stepCommand(Key{Namespace: "default", ID: id}, action, to, &statev1.Step{RequestId: machinetest.Numbered("r", w.requests), Data: string(rules.DataOf(data))})
+	return stepCommand(machine.Key{Namespace: "default", ID: id}, action, to, &statev1.Step{RequestId: machinetest.Numbered("r", w.requests), Data: string(rules.DataOf(data))})
 }
 
 func (w *tills) step(id, text string) *StepResult { return w.Do(w.command(id, text)).(*StepResult) }
@@ -138,13 +142,13 @@ func (w *tills) reload() {
 }
 
 func (w *tills) view(id string) *InstanceView {
-	v, _ := w.s.Instance(Key{Namespace: "default", ID: id})
+	v, _ := w.s.Instance(machine.Key{Namespace: "default", ID: id})
 	return v
 }
 
 // news returns the reports about deadlines and broken rules since the last call.
 func (w *tills) news() (list []string) {
-	for _, r := range w.s.Reports(w.read, ReportFilter{}, 1000).Reports {
+	for _, r := range w.s.Reports(w.read, reports.Filter{}, 1000).Reports {
 		if r.Kind == rules.Timeout || r.Finding != nil && r.Kind != rules.Unchecked {
 			list = append(list, fmt.Sprint(strings.TrimPrefix(r.Kind.String(), "REPORT_KIND_"), " ", r.Step.Seq, " ", r.Finding.GetRule()))
 		}
@@ -161,7 +165,7 @@ func (w *tills) want(what string, got any, want string) {
 }
 
 // said returns all that is said about a step itself.
-func said(o Outcome, judgement *typesv1.Judgement) string {
+func said(o judge.Outcome, judgement *typesv1.Judgement) string {
 	text := fmt.Sprint(o.Conformance, judgement.GetExplanation(), o.Proof.GetExplanation())
 	for _, f := range o.Findings.List() {
 		if f.Deadline == nil {
@@ -181,8 +185,8 @@ type rental struct {
 }
 
 var (
-	rentalKey  = Key{Namespace: "default", ID: "a"}
-	rentalSpec = SpecKey{Namespace: "default", Name: "rental", Version: 1}
+	rentalKey  = machine.Key{Namespace: "default", ID: "a"}
+	rentalSpec = machine.SpecKey{Namespace: "default", Name: "rental", Version: 1}
 )
 
 // newRental installs a file of testdata/observe. The name "sealed" stands for a learned model that has seen every transition.
@@ -242,13 +246,13 @@ func (r *rental) play(script string) {
 			r.apply(recoverCommand(r.now.UnixNano()))
 			continue
 		case "upgrade":
-			r.level = FeatureLevel
+			r.level = feature.Newest
 			continue
 		case "retire":
 			r.retire()
 			continue
 		case "migrate":
-			r.apply(installFileAs(r, words[1], SpecKey{Namespace: "default", Name: "rental", Version: 2}))
+			r.apply(installFileAs(r, words[1], machine.SpecKey{Namespace: "default", Name: "rental", Version: 2}))
 			words = []string{"migrate", "a", "rental:2"}
 		case "begin":
 			words = []string{"init", "a", "rental:1", "t=1s"}

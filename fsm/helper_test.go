@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"testing"
 
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/fsm/machine"
@@ -30,7 +31,7 @@ var (
 	orderKey = machinetest.OrderKey
 	payStep  = machinetest.PayStep
 	key1     = machinetest.Key1
-	key2     = Key{Namespace: "default", ID: "k2"}
+	key2     = machine.Key{Namespace: "default", ID: "k2"}
 )
 
 // log feeds a machine with entries. The tests of this package add methods for the commands of a shard.
@@ -44,44 +45,44 @@ func newShardLog(t testing.TB) (*log, *Shard) {
 }
 
 // newFormed returns the catalog of a cluster with one node and the order specification.
-func newFormed(t testing.TB, shards uint32) (*log, *Catalog) {
+func newFormed(t testing.TB, shards uint32) (*log, *catalog.Catalog) {
 	t.Helper()
-	c := NewCatalog()
+	c := catalog.New()
 	l := newLog(t, c)
 	machinetest.FormCluster(l.EntryLog, shards)
 	return l, c
 }
 
-func initCommand(key Key, c *statev1.InitInstance) *statev1.Command {
+func initCommand(key machine.Key, c *statev1.InitInstance) *statev1.Command {
 	c.Key = key.Proto()
 	return &statev1.Command{Kind: &statev1.Command_InitInstance{InitInstance: c}}
 }
 
-func stepCommand(key Key, action, to string, c *statev1.Step) *statev1.Command {
+func stepCommand(key machine.Key, action, to string, c *statev1.Step) *statev1.Command {
 	c.Key, c.Action, c.ToState = key.Proto(), action, to
 	return &statev1.Command{Kind: &statev1.Command_Step{Step: c}}
 }
 
-func deleteCommand(key Key, c *statev1.DeleteInstance) *statev1.Command {
+func deleteCommand(key machine.Key, c *statev1.DeleteInstance) *statev1.Command {
 	c.Key = key.Proto()
 	return &statev1.Command{Kind: &statev1.Command_DeleteInstance{DeleteInstance: c}}
 }
 
-func verdictCommand(ref StepRef, judgement *typesv1.Judgement) *statev1.Command {
+func verdictCommand(ref machine.StepRef, judgement *typesv1.Judgement) *statev1.Command {
 	return &statev1.Command{Kind: &statev1.Command_RecordVerdict{RecordVerdict: &statev1.RecordVerdict{Step: ref.Proto(), Judgement: judgement}}}
 }
 
-func installCommand(key SpecKey, p *statev1.Payload, mode typesv1.ModelMode, revision uint64) *statev1.Command {
+func installCommand(key machine.SpecKey, p *statev1.Payload, mode typesv1.ModelMode, revision uint64) *statev1.Command {
 	return &statev1.Command{Kind: &statev1.Command_InstallSpecification{InstallSpecification: &statev1.InstallSpecification{
 		Spec: key.Proto(), Payload: p, Mode: mode, ModeRevision: revision,
 	}}}
 }
 
-func extendCommand(key SpecKey, p *statev1.Payload) *statev1.Command {
+func extendCommand(key machine.SpecKey, p *statev1.Payload) *statev1.Command {
 	return &statev1.Command{Kind: &statev1.Command_ExtendModel{ExtendModel: &statev1.ExtendModel{Spec: key.Proto(), Payload: p}}}
 }
 
-func modeCommand(key SpecKey, mode typesv1.ModelMode, revision, modelVersion uint64) *statev1.Command {
+func modeCommand(key machine.SpecKey, mode typesv1.ModelMode, revision, modelVersion uint64) *statev1.Command {
 	return &statev1.Command{Kind: &statev1.Command_SetModelMode{SetModelMode: &statev1.SetModelMode{
 		Spec: key.Proto(), Mode: mode, ModeRevision: revision, ModelVersion: modelVersion,
 	}}}
@@ -91,7 +92,7 @@ func ackCommand(through uint64) *statev1.Command {
 	return &statev1.Command{Kind: &statev1.Command_AcknowledgeOutbox{AcknowledgeOutbox: &statev1.AcknowledgeOutbox{Through: through}}}
 }
 
-func mockCommand(key Key, c *statev1.MockInstance) *statev1.Command {
+func mockCommand(key machine.Key, c *statev1.MockInstance) *statev1.Command {
 	c.Key = key.Proto()
 	return &statev1.Command{Kind: &statev1.Command_MockInstance{MockInstance: c}}
 }

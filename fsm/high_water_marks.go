@@ -90,7 +90,7 @@ func (ms *highWaterMarks) find(namespace string, group uint32, p positions.Sourc
 
 // absorb raises the high-water marks of a group of identifiers to the global positions in list, which the identifier key is about to lose.
 // Of the details of how each position was read, the marks keep only which mapping has read it.
-func (ms *highWaterMarks) absorb(key Key, group uint32, list []positions.SourcePosition, level uint32) {
+func (ms *highWaterMarks) absorb(key machine.Key, group uint32, list []positions.SourcePosition, level uint32) {
 	for _, p := range list {
 		if !p.Global {
 			continue
@@ -157,7 +157,7 @@ func (ms *highWaterMarks) evictOldest(forAll uint32) {
 
 // groupOf returns the group into which an identifier is hashed, from 1 to identifierGroups. The high-water mark of an erased instance names
 // this group in place of the identifier.
-func groupOf(key Key) uint32 {
+func groupOf(key machine.Key) uint32 {
 	return 1 + uint32(requests.HashOf(requests.Observe, key.ID)%identifierGroups)
 }
 
@@ -175,7 +175,7 @@ const anySource = ""
 
 // addErased adds the high-water marks for an identifier that is being erased, apart from those of its global positions: one with the time
 // of the erasure, and one for each local position. rec is nil if the shard has forgotten the identifier.
-func (ms *highWaterMarks) addErased(key Key, rec *judge.InstanceRecord, now int64, level uint32) {
+func (ms *highWaterMarks) addErased(key machine.Key, rec *judge.InstanceRecord, now int64, level uint32) {
 	if level < feature.ReadAgain || rec != nil && rec.Positions == nil {
 		return
 	}
@@ -198,7 +198,7 @@ func (ms *highWaterMarks) addErased(key Key, rec *judge.InstanceRecord, now int6
 }
 
 // mayBeErased reports whether a step of spex ingest may be an old record of an erased instance, as far as the high-water marks tell.
-func (ms *highWaterMarks) mayBeErased(key Key, c *statev1.Step) bool {
+func (ms *highWaterMarks) mayBeErased(key machine.Key, c *statev1.Step) bool {
 	o := c.GetObservation()
 	if ms.tree.Len() == 0 || o.GetReading() == nil || o.GetPosition() == nil {
 		return false
@@ -223,7 +223,7 @@ func (ms *highWaterMarks) mayBeErased(key Key, c *statev1.Step) bool {
 
 // hidesRecord reports whether the step c must be dropped, since it may come from an old source record of an erased instance. That is so if
 // a high-water mark covers it, and its identifier has had no instance, or has one that was adopted after the step. rec may be nil.
-func (ms *highWaterMarks) hidesRecord(key Key, rec *judge.InstanceRecord, c *statev1.Step, level uint32) bool {
+func (ms *highWaterMarks) hidesRecord(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, level uint32) bool {
 	if level < feature.ReadAgain || ms.tree.Len() == 0 {
 		return false
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/impact"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -169,7 +170,7 @@ func (x Impacts) eachAffected(deviation string, after recordstore.ListCursor, vi
 			for ; len(changed) > 0 && changed[0].Compare(r) < 0; changed = changed[1:] {
 				offer(changed[0])
 			}
-			if !overridden[r.ID] && stored.Slots.Owns(Key{Namespace: x.namespace, ID: r.ID}) {
+			if !overridden[r.ID] && stored.Slots.Owns(machine.Key{Namespace: x.namespace, ID: r.ID}) {
 				offer(r)
 			}
 			return wanted

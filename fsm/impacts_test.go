@@ -41,11 +41,11 @@ func ordersIn(t testing.TB, store kv.Store, level uint32) (*log, *Shard) {
 }
 
 func beginOrder(id string) *statev1.Command {
-	return initCommand(Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "order", SpecVersion: 1})
+	return initCommand(machine.Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "order", SpecVersion: 1})
 }
 
 func shipUnpaid(l *log, id, stamp string) {
-	l.Entry(beginOrder(id), stepCommand(Key{Namespace: "default", ID: id}, "ship", "shipped", &statev1.Step{Stamp: stamp}))
+	l.Entry(beginOrder(id), stepCommand(machine.Key{Namespace: "default", ID: id}, "ship", "shipped", &statev1.Step{Stamp: stamp}))
 }
 
 func eachPair(t *testing.T, store kv.Store, visit func(key, value []byte)) {
@@ -105,11 +105,11 @@ func TestAnErasureTakesStampsAndIndexKeys(t *testing.T) {
 func TestASweepTakesTheKeysOfAffectedInstances(t *testing.T) {
 	store := kv.NewMemory()
 	l, s := ordersIn(t, store, 0)
-	kept := Slots{First: 0, End: 8192}
+	kept := machine.Slots{First: 0, End: 8192}
 	want := 0
 	for i := range 40 {
 		shipUnpaid(l, machinetest.Numbered("o", i), "")
-		if kept.Owns(Key{Namespace: "default", ID: machinetest.Numbered("o", i)}) {
+		if kept.Owns(machine.Key{Namespace: "default", ID: machinetest.Numbered("o", i)}) {
 			want++
 		}
 	}
@@ -143,8 +143,8 @@ func TestAffectedJoinsStoreAndCache(t *testing.T) {
 			mustCheckpoint(t, s)
 		}
 	}
-	l.Do(stepCommand(Key{Namespace: "default", ID: "o7"}, "return", "new", &statev1.Step{}))
-	l.Do(deleteCommand(Key{Namespace: "default", ID: "o0"}, &statev1.DeleteInstance{}))
+	l.Do(stepCommand(machine.Key{Namespace: "default", ID: "o7"}, "return", "new", &statev1.Step{}))
+	l.Do(deleteCommand(machine.Key{Namespace: "default", ID: "o0"}, &statev1.DeleteInstance{}))
 	l.Do(beginOrder("o0"))
 	impacts := s.Impacts("default", "order")
 	var got []string
@@ -210,7 +210,7 @@ func BenchmarkDiskOfStamps(b *testing.B) {
 		l, s := ordersIn(b, store, 0)
 		random := rand.New(rand.NewPCG(1, 1))
 		for i := range orders * steps {
-			key, n := Key{Namespace: "default", ID: machinetest.Numbered("order-", i/steps)}, i%steps
+			key, n := machine.Key{Namespace: "default", ID: machinetest.Numbered("order-", i/steps)}, i%steps
 			l.Now = l.Now.Add(time.Duration(random.IntN(1e6)))
 			id := machinetest.RequestID(l.Now, random.Int())
 			service := []string{"checkout", "payments", "shipping"}[n%3]

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
@@ -103,7 +104,7 @@ func (s *Shard) findInstances(q instanceSearch, use func([]listedInstanceRecord)
 	found := recordstore.FirstNCollector[listedInstanceRecord]{Limit: q.limit + 1, Compare: func(a, b listedInstanceRecord) int { return a.Compare(b.ListCursor) }}
 	for _, h := range stored.hits {
 		switch {
-		case s.records.Overrides(Key{Namespace: q.namespace, ID: h.ID}):
+		case s.records.Overrides(machine.Key{Namespace: q.namespace, ID: h.ID}):
 		case h.ruledOut != 0:
 			found.Add(h)
 		case h.Packed == "":
@@ -126,7 +127,7 @@ func (s *Shard) findInstances(q instanceSearch, use func([]listedInstanceRecord)
 	var sorted []*recordstore.CacheEntry
 	unsorted := s.records.Changed
 	if q.order == byID {
-		sorted, unsorted = s.records.ChangedOrder.Split(s.records.Changed, Key{Namespace: q.namespace, ID: q.after.ID})
+		sorted, unsorted = s.records.ChangedOrder.Split(s.records.Changed, machine.Key{Namespace: q.namespace, ID: q.after.ID})
 	}
 	for _, c := range sorted {
 		if c.Key.Namespace != q.namespace || !offer(c) {
@@ -280,9 +281,9 @@ func (x *storedInstanceSearch) run() (err error) {
 // page is full, or when it has read too many records or bytes.
 func (x *storedInstanceSearch) walkIDs() error {
 	walked, bytes := 0, 0
-	from, to := recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace, ID: x.after.ID}),
-		recordstore.KeyAfterPrefix(recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace}))
-	return x.ScanRecords(x.store, from, to, func(key Key, value []byte) bool {
+	from, to := recordstore.AppendRecordKey(nil, machine.Key{Namespace: x.namespace, ID: x.after.ID}),
+		recordstore.KeyAfterPrefix(recordstore.AppendRecordKey(nil, machine.Key{Namespace: x.namespace}))
+	return x.ScanRecords(x.store, from, to, func(key machine.Key, value []byte) bool {
 		x.atByteLimit = bytes >= x.limits.Bytes
 		x.more = x.atByteLimit || len(x.hits) > x.limit || walked-len(x.hits) == x.limits.MaxWalked
 		if x.more {
@@ -469,7 +470,7 @@ func (x *storedInstanceSearch) fetchPart(part []recordstore.ListCursor, budget i
 	}
 	if err == nil && isLeftOut { // over budget: find by the sizes which records fit, and read those again
 		for n, bytes = 0, 0; n < len(part) && bytes < budget; n++ {
-			i, _ := slices.BinarySearchFunc(keys, Key{Namespace: x.namespace, ID: part[n].ID}, Key.Compare)
+			i, _ := slices.BinarySearchFunc(keys, machine.Key{Namespace: x.namespace, ID: part[n].ID}, machine.Key.Compare)
 			bytes += sizes[i]
 		}
 		keys = x.keysOf(part[:n])
@@ -489,18 +490,18 @@ func (x *storedInstanceSearch) fetchPart(part []recordstore.ListCursor, budget i
 }
 
 // keysOf returns the keys of the instances at some cursors, sorted as in the store and without duplicates.
-func (x *storedInstanceSearch) keysOf(cursors []recordstore.ListCursor) []Key {
-	keys := make([]Key, len(cursors))
+func (x *storedInstanceSearch) keysOf(cursors []recordstore.ListCursor) []machine.Key {
+	keys := make([]machine.Key, len(cursors))
 	for i, r := range cursors {
-		keys[i] = Key{Namespace: x.namespace, ID: r.ID}
+		keys[i] = machine.Key{Namespace: x.namespace, ID: r.ID}
 	}
-	slices.SortFunc(keys, Key.Compare)
+	slices.SortFunc(keys, machine.Key.Compare)
 	return slices.Compact(keys) // an instance is found twice if a checkpoint moves it to another bucket during the scan
 }
 
 // addIfSelected adds a stored instance to x.hits if it matches the query. A record in an index bucket that was unknown when the query began
 // comes from the checkpoint that is being written, and is skipped: the cache has it.
-func (x *storedInstanceSearch) addIfSelected(key Key, r recordstore.StoredRecord) {
+func (x *storedInstanceSearch) addIfSelected(key machine.Key, r recordstore.StoredRecord) {
 	c := x.selected[r.Bucket]
 	if c == nil {
 		return

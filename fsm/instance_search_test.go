@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
@@ -99,7 +100,7 @@ func TestSortedSearchesAgreeWithSingleReads(t *testing.T) {
 		c.cached.copies[2].bounds.Bytes = recordstore.DefaultLimits.Bytes
 		for range 4 {
 			c.change()
-			all := c.all(AllSlots())
+			all := c.all(machine.AllSlots())
 			times := make([]time.Time, 1+2*len(all))
 			for i, v := range all {
 				times[len(times)-1-i] = v.UpdatedAt

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/wording"
@@ -33,9 +34,9 @@ import (
 // For example, an order begins, then pack arrives, and then pay, which happened before pack. Its view has Seq 3 and the State packed.
 // InOrder returns 1, 3, 2, and Step(3) describes pay, with the rank (Place) 2 and Late set.
 type InstanceView struct {
-	Key         Key
+	Key         machine.Key
 	Incarnation uint64
-	Spec        SpecKey
+	Spec        machine.SpecKey
 	Meta        map[string]string
 	CreatedAt   time.Time
 	// UpdatedAt is when the last step was stored, and Seq is the sequence number of that step.
@@ -153,7 +154,7 @@ type StepView struct {
 	Data      rules.Data
 	// Stamp says where the step came from, such as its sender and the sender's release.
 	Stamp provenance.Stamp
-	Outcome
+	judge.Outcome
 	// TimedOut is set if the step after this one did not come within the timeout.
 	TimedOut  bool
 	Verdict   typesv1.Verdict

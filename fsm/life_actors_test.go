@@ -14,7 +14,10 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/backup"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
@@ -22,12 +25,14 @@ import (
 	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/testkit/bare"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -39,7 +44,7 @@ import (
 // machines are the replicas of one cluster. A restore replaces them all.
 type machines struct {
 	// catalog never restarts. Its twin is replaced by snapshots.
-	catalog, twin *fsm.Catalog
+	catalog, twin *catalog.Catalog
 	// shards has the shard with the id 1 first.
 	shards []*group
 	// entries counts those of all logs.
@@ -71,7 +76,7 @@ func (l *life) someShard() *group { return pick(l, l.shards...) }
 func (l *life) level() uint32 { return l.catalog.Cluster().FeatureLevel }
 
 // owner returns the shard of an identifier, also before the catalog has published a split.
-func (l *life) owner(key fsm.Key) *group {
+func (l *life) owner(key machine.Key) *group {
 	g := l.shards[l.catalog.ShardOf(int(ring.SlotOf(key.Namespace, key.ID)))-1]
 	if err := g.memory.CheckOwned(key); err != nil {
 		return l.shards[err.MovedTo-1]
@@ -81,7 +86,7 @@ func (l *life) owner(key fsm.Key) *group {
 
 // form makes an empty cluster.
 func (l *life) form(level uint32) {
-	l.machines = machines{catalog: fsm.NewCatalog(), twin: fsm.NewCatalog()}
+	l.machines = machines{catalog: catalog.New(), twin: catalog.New()}
 	shards := pick(l, 1, 1, 2)
 	cmd, err := bare.Form(fmt.Sprint("c", l.dice.Uint32()), shards, level)
 	l.must(err)
@@ -99,7 +104,7 @@ func (l *life) form(level uint32) {
 	}
 }
 
-func (l *life) accepted(res fsm.Result) any {
+func (l *life) accepted(res machine.Result) any {
 	if res.Err != nil {
 		l.failf("refused: %v", res.Err)
 	}
@@ -107,12 +112,12 @@ func (l *life) accepted(res fsm.Result) any {
 }
 
 type replica interface {
-	Apply(index uint64, data []byte) ([]fsm.Result, error)
+	Apply(index uint64, data []byte) ([]machine.Result, error)
 	Applied() uint64
 }
 
 // commit applies one entry to replicas, which must give the same responses.
-func (l *life) commit(shard uint32, cmds []*statev1.Command, first replica, others ...replica) []fsm.Result {
+func (l *life) commit(shard uint32, cmds []*statev1.Command, first replica, others ...replica) []machine.Result {
 	l.entries++
 	entry := &statev1.Entry{FeatureLevel: l.level(), TimeUnixNano: l.now.UnixNano(), Commands: cmds}
 	data, err := proto.Marshal(entry)
@@ -141,17 +146,17 @@ func (l *life) commit(shard uint32, cmds []*statev1.Command, first replica, othe
 	return results
 }
 
-func (l *life) toCatalog(cmd *statev1.Command) fsm.Result {
+func (l *life) toCatalog(cmd *statev1.Command) machine.Result {
 	return l.commit(0, []*statev1.Command{cmd}, l.catalog, l.twin)[0]
 }
 
-func (l *life) toShard(g *group, cmds ...*statev1.Command) []fsm.Result {
+func (l *life) toShard(g *group, cmds ...*statev1.Command) []machine.Result {
 	results := l.commit(g.id, cmds, g.memory, g.stored[0], g.stored[1])
 	l.enter(g, cmds, results)
 	return results
 }
 
-func (l *life) bytesOf(snapshot fsm.Snapshot) *bytes.Buffer {
+func (l *life) bytesOf(snapshot machine.Snapshot) *bytes.Buffer {
 	defer snapshot.Release()
 	var b bytes.Buffer
 	_, err := snapshot.WriteTo(&b)
@@ -231,7 +236,7 @@ func (l *life) restore() {
 		l.now = l.now.Add(-time.Hour)
 		opts.ResetTime, opts.Force = true, true
 	}
-	l.form(pick(l, l.level(), fsm.FeatureLevel))
+	l.form(pick(l, l.level(), feature.Newest))
 	_, err = backup.Restore(l.t.Context(), l.forBackups(), dir, manifest.Name, opts)
 	l.must(err)
 	after := l.holdings(compared...)
@@ -255,7 +260,7 @@ func (l *life) restore() {
 
 func (l *life) forBackups() *bare.Cluster {
 	disturbances := l.dice.Perm(fsm.Disturbances) // the shards load in any order, so they throw no dice
-	propose := func(shard uint32, cmd *statev1.Command) fsm.Result {
+	propose := func(shard uint32, cmd *statev1.Command) machine.Result {
 		if shard == 0 {
 			return l.toCatalog(cmd)
 		}
@@ -266,8 +271,8 @@ func (l *life) forBackups() *bare.Cluster {
 	return &bare.Cluster{
 		Catalog: l.catalog, Shards: len(l.shards), Now: l.now,
 		Leader: func(shard uint32) *fsm.Shard { return l.shards[shard-1].leader() },
-		Propose: func(shard uint32, cmd *statev1.Command) fsm.Result {
-			res := fsm.Result{Err: fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the life has failed")}
+		Propose: func(shard uint32, cmd *statev1.Command) machine.Result {
+			res := machine.Result{Err: refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the life has failed")}
 			l.notePanic(panics.Catch(func() { res = propose(shard, cmd) })) // this may be another goroutine
 			return res
 		},
@@ -276,7 +281,7 @@ func (l *life) forBackups() *bare.Cluster {
 
 // mentioned reports whether the state of any shard or of the catalog has a text.
 func (l *life) mentioned(text string) bool {
-	has := func(s fsm.Snapshot) bool { return bytes.Contains(l.bytesOf(s).Bytes(), []byte(text)) }
+	has := func(s machine.Snapshot) bool { return bytes.Contains(l.bytesOf(s).Bytes(), []byte(text)) }
 	return has(l.catalog.Snapshot()) || slices.ContainsFunc(l.shards, func(g *group) bool { return has(g.memory.Snapshot()) })
 }
 
@@ -294,19 +299,19 @@ type senders struct {
 }
 
 type request struct {
-	key fsm.Key
+	key machine.Key
 	cmd *statev1.Command
 }
 
 // keysOf returns the identifiers of a namespace. They are few, so that much happens to each.
-func keysOf(namespace string) (keys []fsm.Key) {
+func keysOf(namespace string) (keys []machine.Key) {
 	for _, letter := range "abcdef" {
-		keys = append(keys, fsm.Key{Namespace: namespace, ID: fmt.Sprintf("id-%c-%s", letter, namespace)})
+		keys = append(keys, machine.Key{Namespace: namespace, ID: fmt.Sprintf("id-%c-%s", letter, namespace)})
 	}
 	return keys
 }
 
-func (l *life) someKey(w workflow) fsm.Key { return pick(l, keysOf(w.namespace)...) }
+func (l *life) someKey(w workflow) machine.Key { return pick(l, keysOf(w.namespace)...) }
 
 // send puts the requests for one shard into one entry.
 func (l *life) send(batch ...request) {
@@ -447,7 +452,7 @@ func (l *life) burst() {
 			step := l.drawStep(key)
 			step.After = causes
 			// With previous values, no step can pass an untimed one, and each such step costs a walk through the history.
-			if !l.oneIn(20) || n > fsm.MaxRemembered {
+			if !l.oneIn(20) || n > settings.MaxRemembered {
 				step.EventTime = timestamppb.New(l.now)
 			}
 			batch = append(batch, request{key, l.stepCommand(step)})
@@ -455,15 +460,15 @@ func (l *life) burst() {
 	}
 	switch l.dice.IntN(12) {
 	case 0:
-		for i := range fsm.MinTombstones + 50 {
-			batch = append(batch, l.deletion(fsm.Key{Namespace: w.namespace, ID: fmt.Sprint("gone-", i)}))
+		for i := range settings.MinTombstones + 50 {
+			batch = append(batch, l.deletion(machine.Key{Namespace: w.namespace, ID: fmt.Sprint("gone-", i)}))
 		}
 	case 1:
-		steps(fsm.MaxRemembered + 10)
+		steps(settings.MaxRemembered + 10)
 	case 2, 3, 4:
 		steps(fsm.MaxHeldOfOne+5, "never sent")
 	default:
-		steps(fsm.MaxReplayed + 10)
+		steps(judge.MaxReplayed + 10)
 	}
 	for part := range slices.Chunk(batch, 20) {
 		l.send(part...)
@@ -494,15 +499,15 @@ func (l *life) eventTime() *timestamppb.Timestamp {
 }
 
 // versionFor chooses and installs the version of a new instance, as the leader of its shard does.
-func (l *life) versionFor(w workflow, key fsm.Key) (version uint64, refused string) {
+func (l *life) versionFor(w workflow, key machine.Key) (version uint64, refused string) {
 	version, refused = l.catalog.VersionForNew(w.namespace, w.name, 0)
 	if refused == "" {
-		l.install(l.owner(key), fsm.SpecKey{Namespace: w.namespace, Name: w.name, Version: version})
+		l.install(l.owner(key), machine.SpecKey{Namespace: w.namespace, Name: w.name, Version: version})
 	}
 	return version, refused
 }
 
-func (l *life) beginning(w workflow, key fsm.Key) *statev1.Command {
+func (l *life) beginning(w workflow, key machine.Key) *statev1.Command {
 	version, refused := l.versionFor(w, key)
 	return api.InitCommand(&spexv1.InitInstanceRequest{
 		Namespace: key.Namespace, Id: key.ID, Spec: w.name, RequestId: l.requestID(), EventTime: l.eventTime(), EventClock: l.oneIn(10),
@@ -510,11 +515,11 @@ func (l *life) beginning(w workflow, key fsm.Key) *statev1.Command {
 	}, version, refused)
 }
 
-func (l *life) deletion(key fsm.Key) request {
+func (l *life) deletion(key machine.Key) request {
 	return request{key, api.DeleteCommand(&spexv1.DeleteInstanceRequest{Namespace: key.Namespace, Id: key.ID, RequestId: l.requestID()})}
 }
 
-func (l *life) drawStep(key fsm.Key) *spexv1.TransitionRequest {
+func (l *life) drawStep(key machine.Key) *spexv1.TransitionRequest {
 	words := strings.Fields(example(l, fsm.DrawTillStep))
 	if l.oneIn(6) {
 		words[0] = pick(l, "put", "lock", "count", "end>ended", "end>ended", "rob>"+pick(l, "empty", "broken", "gone"))
@@ -542,7 +547,7 @@ func (l *life) stepCommand(r *spexv1.TransitionRequest) *statev1.Command {
 	l.must(api.CheckStep(l.catalog.Cluster(), r))
 	cmd := api.StepCommand(r, nil)
 	if o := cmd.GetStep().GetObservation(); protocol.MayBegin(r) {
-		o.SpecVersion, o.Refused = l.versionFor(workflow{r.Namespace, r.Spec}, fsm.Key{Namespace: r.Namespace, ID: r.Id})
+		o.SpecVersion, o.Refused = l.versionFor(workflow{r.Namespace, r.Spec}, machine.Key{Namespace: r.Namespace, ID: r.Id})
 	}
 	return cmd
 }
@@ -565,7 +570,7 @@ func (l *life) sendRecords() {
 	l.send(batch...)
 }
 
-func (l *life) drawRecord(w workflow, key fsm.Key, source string) *spexv1.TransitionRequest {
+func (l *life) drawRecord(w workflow, key machine.Key, source string) *spexv1.TransitionRequest {
 	l.senders.position++
 	r := l.drawStep(key)
 	r.Spec, r.Position = w.name, &typesv1.Position{Source: source, Major: l.senders.position, Global: source != "versions"}
@@ -692,7 +697,7 @@ func (l *life) drawSpecification(w workflow) *typesv1.Specification {
 
 // upload returns a payload for the catalog. It stages some as if they were large.
 func (l *life) upload(content proto.Message) *statev1.Payload {
-	p, _, err := fsm.NewPayload(content)
+	p, _, err := machine.NewPayload(content)
 	l.must(err)
 	if !l.oneIn(4) || len(p.GetInline()) == 0 {
 		return p
@@ -721,7 +726,7 @@ func (l *life) introduce(w workflow) {
 // dryRun tries a version on the histories of a shard, in memory and from a store.
 func (l *life) dryRun(w workflow, introduction *statev1.Introduction) {
 	try := func(s *fsm.Shard) map[string]string {
-		trial, err := l.catalog.Try(w.namespace, introduction)
+		trial, err := fsm.NewDryRun(l.catalog, w.namespace, introduction)
 		l.must(err)
 		trial.Stop = func() bool { return false }
 		found := map[string]string{}
@@ -858,7 +863,7 @@ func (l *life) administer() {
 func (l *life) replaceNode() {
 	node := fmt.Sprint("n", l.dice.Uint32())
 	for _, cmd := range []*statev1.Command{
-		machinetest.RegisterCommand(&statev1.Node{Id: node, FeatureLevel: fsm.FeatureLevel}),
+		machinetest.RegisterCommand(&statev1.Node{Id: node, FeatureLevel: feature.Newest}),
 		{Kind: &statev1.Command_SetPlacement{SetPlacement: &statev1.SetPlacement{Paused: proto.Bool(l.oneIn(2))}}},
 		machinetest.PlaceCommand(1, node),
 		machinetest.StateCommand(node, statev1.NodeState_NODE_STATE_DECOMMISSIONING),
@@ -871,18 +876,18 @@ func (l *life) replaceNode() {
 
 func (l *life) changeSettings() {
 	l.accepted(l.toCatalog(machinetest.SettingsCommand(&statev1.ChangeSettings{
-		ReportRetention:    proto.Uint64(pick[uint64](l, fsm.MinReportRetention, 2*fsm.MinReportRetention)),
-		RequestWindowNanos: proto.Int64(int64(pick(l, fsm.MinRequestWindow, fsm.MinRequestWindow, time.Hour))),
-		Tombstones:         proto.Uint64(fsm.MinTombstones),
+		ReportRetention:    proto.Uint64(pick[uint64](l, settings.MinReportRetention, 2*settings.MinReportRetention)),
+		RequestWindowNanos: proto.Int64(int64(pick(l, settings.MinRequestWindow, settings.MinRequestWindow, time.Hour))),
+		Tombstones:         proto.Uint64(settings.MinTombstones),
 		SpecVersions:       proto.Uint64(pick[uint64](l, 1, 1, 2)),
 	})))
 }
 
 func (l *life) upgrade() {
 	for _, n := range l.catalog.Nodes() {
-		l.toCatalog(machinetest.RegisterCommand(&statev1.Node{Id: n.GetId(), FeatureLevel: fsm.FeatureLevel}))
+		l.toCatalog(machinetest.RegisterCommand(&statev1.Node{Id: n.GetId(), FeatureLevel: feature.Newest}))
 	}
-	l.toCatalog(machinetest.RaiseCommand(fsm.FeatureLevel))
+	l.toCatalog(machinetest.RaiseCommand(feature.Newest))
 }
 
 // grow asks for one more shard. The leaders split.
@@ -927,7 +932,7 @@ func newJudgeCache() *model.Cache[api.ModelKey, int] {
 
 func (l *life) judge(g *group) {
 	var cmds []*statev1.Command
-	for _, c := range g.leader().Cases(fsm.StepRef{}, pick(l, 2, 20)) {
+	for _, c := range g.leader().Cases(machine.StepRef{}, pick(l, 2, 20)) {
 		j, err := newJudgeCache().Judge(api.ModelKey{}, 0, c.Transition, func() (model.Versions, error) { return api.Evidence(g.leader(), c) })
 		l.must(err)
 		cmds = append(cmds, api.RecordVerdict(l.catalog.Cluster(), c, j))
@@ -958,7 +963,7 @@ func (l *life) follower(g *group) *models.Follower {
 }
 
 // install gives a shard a version that a request needs.
-func (l *life) install(g *group, key fsm.SpecKey) {
+func (l *life) install(g *group, key machine.SpecKey) {
 	view, known := l.catalog.Spec(key.Namespace, key.Name, key.Version)
 	if status, _ := g.leader().Spec(key); known && !status.Installed && !status.Dropped {
 		l.must(l.follower(g).Install(l.t.Context(), view))
@@ -1007,12 +1012,12 @@ func (l *life) finishErasures() {
 	}
 }
 
-func (l *life) changeCatalog(_ context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
+func (l *life) changeCatalog(_ context.Context, cmd *statev1.Command) (*catalog.Result, error) {
 	res := l.toCatalog(cmd)
 	if res.Err != nil {
 		return nil, res.Err
 	}
-	return res.Value.(*fsm.CatalogResult), nil
+	return res.Value.(*catalog.Result), nil
 }
 
 // leadCatalog is one round of the work of the catalog's leader.
@@ -1034,12 +1039,12 @@ func (l *life) leadCatalog() {
 	}
 }
 
-func (l *life) judgeTogether(m fsm.ModelStatus) {
+func (l *life) judgeTogether(m catalog.ModelStatus) {
 	task, has := l.catalog.JointTask(m.Key, 8)
 	if !has || m.Mode != typesv1.ModelMode_MODEL_MODE_SEALED {
 		return
 	}
-	checker, err := api.Checker(newJudgeCache(), l.catalog, fsm.SpecView{Key: m.Key, Definition: task.Definition, Model: m})
+	checker, err := api.Checker(newJudgeCache(), l.catalog, catalog.SpecView{Key: m.Key, Definition: task.Definition, Model: m})
 	l.must(err)
 	for _, cmd := range api.JudgeDeviations(m.Key, task, task.Judge(func() bool { return false }, checker)) {
 		l.accepted(l.toCatalog(cmd))
@@ -1047,7 +1052,7 @@ func (l *life) judgeTogether(m fsm.ModelStatus) {
 }
 
 // endSeal finishes a seal that all shards have acknowledged, and gives up one that has taken too long.
-func (l *life) endSeal(m fsm.ModelStatus) {
+func (l *life) endSeal(m catalog.ModelStatus) {
 	switch {
 	case len(m.Acknowledged) == len(l.catalog.Placements()):
 		finish := &statev1.FinishSeal{Spec: m.Key.Proto(), IfModeRevision: m.ModeRevision, Payload: l.upload(&statev1.ModelImport{})}

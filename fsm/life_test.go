@@ -23,6 +23,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/deviations"
@@ -33,6 +34,8 @@ import (
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/reports"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -206,7 +209,7 @@ func (l *life) live(events []event) {
 
 func (l *life) begin() {
 	l.dice, l.now = rand.New(rand.NewPCG(l.seed, 1)), machinetest.Base
-	level := uint32(fsm.FeatureLevel)
+	level := uint32(feature.Newest)
 	if l.seed%4 == 0 {
 		level = pick[uint32](l, feature.Released-1, feature.Released)
 	}
@@ -293,11 +296,11 @@ type books struct {
 }
 
 func newBooks(level uint32) books {
-	return books{exact: level == fsm.FeatureLevel, findings: map[string]int64{}}
+	return books{exact: level == feature.Newest, findings: map[string]int64{}}
 }
 
 // enter notes an entry that a shard has applied.
-func (l *life) enter(g *group, cmds []*statev1.Command, results []fsm.Result) {
+func (l *life) enter(g *group, cmds []*statev1.Command, results []machine.Result) {
 	for i, cmd := range cmds {
 		if countsAsRequest(cmd, results[i].Err) {
 			l.books.requests++
@@ -306,7 +309,7 @@ func (l *life) enter(g *group, cmds []*statev1.Command, results []fsm.Result) {
 			l.seen[lateStep]++
 		}
 	}
-	news := g.memory.Reports(g.watched, fsm.ReportFilter{}, math.MaxInt32).Reports
+	news := g.memory.Reports(g.watched, reports.Filter{}, math.MaxInt32).Reports
 	if g.memory.LastReport() != g.watched+uint64(len(news)) && cmds[0].GetRecover() == nil { // a recovery skips ids
 		l.books.findings = nil
 	}
@@ -320,7 +323,7 @@ func (l *life) enter(g *group, cmds []*statev1.Command, results []fsm.Result) {
 	}
 }
 
-func countsAsRequest(cmd *statev1.Command, refusal *fsm.Error) bool {
+func countsAsRequest(cmd *statev1.Command, refusal *refusal.Error) bool {
 	if counts := cmd.GetCountRecords().GetCounts(); len(counts) > 0 {
 		return counts[0].GetNamespace() == audited.namespace
 	}
@@ -481,7 +484,7 @@ func (l *life) audit() {
 	l.balance()
 }
 
-func (l *life) sameState(shard uint32, s fsm.Snapshot, want *bytes.Buffer) {
+func (l *life) sameState(shard uint32, s machine.Snapshot, want *bytes.Buffer) {
 	got := l.bytesOf(s)
 	if bytes.Equal(got.Bytes(), want.Bytes()) {
 		return
@@ -507,7 +510,7 @@ func (l *life) text(values ...any) string {
 }
 
 // responses returns the results of an entry as their callers get them.
-func (l *life) responses(results []fsm.Result) string {
+func (l *life) responses(results []machine.Result) string {
 	var values []any
 	for _, res := range results {
 		switch step, isStep := res.Value.(*fsm.StepResult); {
@@ -524,7 +527,7 @@ func (l *life) responses(results []fsm.Result) string {
 
 // readShard returns the responses of a replica by their questions. The indexes must agree with the instances.
 func (l *life) readShard(s *fsm.Shard) map[string]string {
-	read := map[string]string{"stats": l.text(s.Stats(), s.Specs()), "cases": l.text(s.Cases(fsm.StepRef{}, 10))}
+	read := map[string]string{"stats": l.text(s.Stats(), s.Specs()), "cases": l.text(s.Cases(machine.StepRef{}, 10))}
 	for _, ahead := range []time.Duration{0, time.Hour} {
 		due, _ := s.Due(l.now.Add(ahead), 1000)
 		read[fmt.Sprint("due in ", ahead)] = l.text(due, s.Unreported(l.now.Add(ahead), l.catalog.Horizon()))

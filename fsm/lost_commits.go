@@ -38,12 +38,12 @@ type lostCommitHandler struct {
 // applyLostCommit applies the command MarkLostCommit, which tells one identifier that the database of an outbox has lost commits. The
 // command has three forms: it exempts a row that the table still has, or infers rows that were lost before the relay read them, or else
 // records the stored and held steps of the lost relay rounds as undone. It ignores an instance that the caller may not write.
-func (m missingStepRecorder) applyLostCommit(c *statev1.MarkLostCommit) Result {
+func (m missingStepRecorder) applyLostCommit(c *statev1.MarkLostCommit) machine.Result {
 	if m.entry.Level < feature.LostCommits {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.LostCommits)
 	}
 	m.shard.extendErasureIfGone(c.GetKey())
-	handler, key := lostCommitHandler{m, lostOutboxCommits{c.GetLoss(), c.GetSpecs()}}, KeyOf(c.GetKey())
+	handler, key := lostCommitHandler{m, lostOutboxCommits{c.GetLoss(), c.GetSpecs()}}, machine.KeyOf(c.GetKey())
 	switch rec := m.shard.loadRecord(key); {
 	case rec.Instance() != nil && !handler.loss.specs.Has(rec.Spec.Name):
 	case c.GetKept() != "":
@@ -54,13 +54,13 @@ func (m missingStepRecorder) applyLostCommit(c *statev1.MarkLostCommit) Result {
 		handler.editHeld(key, func(held *statev1.Step) { held.Observation.UndoneBy = proto.CloneOf(c.GetLoss()) })
 		handler.recordStored(rec)
 	}
-	return Result{}
+	return machine.Result{}
 }
 
 // rememberRound lets an instance remember the relay round in which the outbox row c was delivered, so that its step can be found if the
 // database loses that round. res is the result of storing the row as a step. If the row's commit was lost while the step was held, the step
 // is recorded as undone at once.
-func (m missingStepRecorder) rememberRound(c *statev1.Step, res Result) {
+func (m missingStepRecorder) rememberRound(c *statev1.Step, res machine.Result) {
 	answer, _ := res.Value.(*StepResult)
 	stored := answer != nil && answer.Held == nil && answer.Effect < typesv1.Effect_EFFECT_UNCHANGED
 	if deliveryOf(c, 0).Round == 0 || !stored || m.entry.Level < feature.LostCommits {
@@ -104,7 +104,7 @@ func isRetake(in *judge.Instance, c *statev1.Step, first requests.Request) bool 
 
 // exemptRow keeps the stored or held step of an outbox row from being undone, since the table still has the row although its database has
 // lost commits. It moves the step into the last relay round that the database has kept. rec may be nil.
-func (lh lostCommitHandler) exemptRow(key Key, rec *judge.InstanceRecord, requestID string) {
+func (lh lostCommitHandler) exemptRow(key machine.Key, rec *judge.InstanceRecord, requestID string) {
 	lh.editHeld(key, func(held *statev1.Step) {
 		if held.GetRequestId() == requestID {
 			held.Observation.Reading.Round = lh.loss.GetKeptRound()
@@ -129,7 +129,7 @@ func (lh lostCommitHandler) exemptRow(key Key, rec *judge.InstanceRecord, reques
 
 // editHeld changes those held steps of an identifier that have come in relay rounds which the outbox's database has lost. It replaces each
 // by a copy, and calls edit on the copy.
-func (lh lostCommitHandler) editHeld(key Key, edit func(*statev1.Step)) {
+func (lh lostCommitHandler) editHeld(key machine.Key, edit func(*statev1.Step)) {
 	steps := slices.Clone(lh.shard.heldStepsOf(key).all())
 	for i, st := range steps {
 		if lh.loss.coversHeld(st) {
@@ -224,7 +224,7 @@ func (lh lostCommitHandler) addEntry(rec *judge.InstanceRecord, missingStep *sta
 	in := rec.Live
 	if !slices.ContainsFunc(in.Missing, lh.loss.ownsEntry) {
 		key := ledger.OutcomeKey(rec.Key.Namespace, rec.Spec.Name, ledger.Source(missingStep.Undone.Commit.Source), ledger.LostCommit)
-		lh.judge.Ledger.CountOne(key, lh.entry.Now, &statev1.ReportRecord{Time: lh.entry.Now, Step: StepRef{Key: rec.Key, Incarnation: in.Incarnation}.Proto()})
+		lh.judge.Ledger.CountOne(key, lh.entry.Now, &statev1.ReportRecord{Time: lh.entry.Now, Step: machine.StepRef{Key: rec.Key, Incarnation: in.Incarnation}.Proto()})
 	}
 	lh.excuseBy(rec, lh.judge.Spec(in.Spec), in.Missing.With(missingStep))
 }
@@ -232,7 +232,7 @@ func (lh lostCommitHandler) addEntry(rec *judge.InstanceRecord, missingStep *sta
 // recordUnread gives an instance a missing step for outbox rows that the database lost before the relay read them, but only if such rows
 // would explain one of its faults. If the identifier has no instance, it checks whether its beginning may be among these rows. rec may be
 // nil.
-func (lh lostCommitHandler) recordUnread(key Key, rec *judge.InstanceRecord) {
+func (lh lostCommitHandler) recordUnread(key machine.Key, rec *judge.InstanceRecord) {
 	if rec != nil && slices.ContainsFunc(*rec.MissingSteps(), lh.loss.ownsInferredEntry) {
 		return
 	}
@@ -282,7 +282,7 @@ func (lh lostCommitHandler) guessUnreadSteps(version *judge.SpecVersionState, in
 
 // recordUnreadBeginning handles an identifier without an instance, after an outbox's database has lost rows before the relay read them. If
 // a held step may be waiting for such rows, it records the instance's beginning as missing, and also the outbox's steps after it.
-func (lh lostCommitHandler) recordUnreadBeginning(key Key) {
+func (lh lostCommitHandler) recordUnreadBeginning(key machine.Key) {
 	missingStep := lh.loss.missingStepForUnread(func(string) bool { return true })
 	missingStep.Specs = slices.Clone(lh.loss.specs)
 	waits := false
@@ -434,7 +434,7 @@ func (s *Shard) SearchLoss(namespace string, specs []string, loss *typesv1.Commi
 // Keep returns the command that keeps the step of an outbox row from being undone, since the table still has the row although its database
 // has lost commits. It returns nil if no command is needed. id is the row's instance, and requestID its request id.
 func (x LossSearch) Keep(id, requestID string) (cmd *statev1.Command) {
-	key := Key{Namespace: x.namespace, ID: id}
+	key := machine.Key{Namespace: x.namespace, ID: id}
 	x.shard.withReadLock(func() {
 		if x.shard.checkOwned(key) == nil && (x.concerns(x.shard.records.Peek(key)) || x.concernsHeld(x.shard.heldStepsOf(key))) {
 			cmd = x.command(key, requestID)
@@ -490,7 +490,7 @@ func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 // for stored steps, which Page returns, since a held step may be stored at any time.
 func (x LossSearch) Held() (cmds []*statev1.Command) {
 	x.shard.withReadLock(func() {
-		x.shard.held.Ascend(&heldSteps{key: Key{Namespace: x.namespace}}, func(h *heldSteps) bool {
+		x.shard.held.Ascend(&heldSteps{key: machine.Key{Namespace: x.namespace}}, func(h *heldSteps) bool {
 			if h.key.Namespace == x.namespace && x.concernsHeld(h) {
 				cmds = append(cmds, x.command(h.key, ""))
 			}
@@ -536,7 +536,7 @@ func (x LossSearch) concernsHeld(h *heldSteps) bool {
 
 // command returns the command that tells an identifier of the lost commits of an outbox. If kept is not empty, the command instead exempts
 // the row with that request id, which the table still has.
-func (x LossSearch) command(key Key, kept string) *statev1.Command {
+func (x LossSearch) command(key machine.Key, kept string) *statev1.Command {
 	cmd := &statev1.MarkLostCommit{Key: key.Proto(), Loss: x.loss.CommitLoss, Kept: kept, Specs: x.loss.specs}
 	return &statev1.Command{Kind: &statev1.Command_MarkLostCommit{MarkLostCommit: cmd}}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -23,7 +24,7 @@ type relayed struct {
 }
 
 func newRelayed(t *testing.T, file string) *relayed {
-	return &relayed{newRental(t, file, FeatureLevel), map[string][]*statev1.Step{}}
+	return &relayed{newRental(t, file, feature.Newest), map[string][]*statev1.Step{}}
 }
 
 // play applies lines such as "B pay", where B is an outbox. Two seconds pass with each. Other lines are those of a rental.

@@ -16,6 +16,7 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rows"
@@ -83,7 +84,7 @@ func (m missingStepRecorder) recordNotice(notice missingStepNotice) {
 	if !m.active() || judge.FromLog(c) || noStep {
 		return
 	}
-	rec := m.shard.loadRecord(KeyOf(c.GetKey()))
+	rec := m.shard.loadRecord(machine.KeyOf(c.GetKey()))
 	in := rec.Instance()
 	if in == nil {
 		m.recordBeforeInit(rec, notice)
@@ -185,10 +186,10 @@ func (m missingStepRecorder) recordBeforeInit(rec *judge.InstanceRecord, notice 
 	if rec == nil {
 		// Steps with mistaken ids must not push out real tombstones.
 		crowded := m.shard.records.Len()-m.shard.liveCount >= m.shard.retention.maxTombstones()/2
-		if crowded || m.shard.erasedInitRequests.mayHaveErased(KeyOf(c.GetKey())) {
+		if crowded || m.shard.erasedInitRequests.mayHaveErased(machine.KeyOf(c.GetKey())) {
 			return
 		}
-		rec = &judge.InstanceRecord{Key: Key{Namespace: strings.Clone(c.GetKey().GetNamespace()), ID: strings.Clone(c.GetKey().GetId())}}
+		rec = &judge.InstanceRecord{Key: machine.Key{Namespace: strings.Clone(c.GetKey().GetNamespace()), ID: strings.Clone(c.GetKey().GetId())}}
 	}
 	missing := judge.NewMissingStep(c, notice.reason, notice.arrived)
 	completeSkippedEntry(rec, missing, c, m.entry.Level)
@@ -240,7 +241,7 @@ func (m missingStepRecorder) excuseByUninserted(
 // applyRefusal applies the command RefuseStep, which has two uses. It refuses a step because an earlier step of its instance was refused,
 // and records it as missing like any refused step. Or, if the command's field Missing gives a reason, it only records as missing a step
 // that has reached no shard.
-func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
+func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) machine.Result {
 	step := c.GetStep()
 	switch {
 	case c.GetMissing() == "":
@@ -251,7 +252,7 @@ func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
 	}
 	m.shard.extendErasureIfGone(step.GetKey())
 	if !m.hasArrived(step) {
-		m.shard.lazyMigrator().migrateIfDue(m.shard.loadRecord(KeyOf(step.GetKey())))
+		m.shard.lazyMigrator().migrateIfDue(m.shard.loadRecord(machine.KeyOf(step.GetKey())))
 		m.recordNotice(missingStepNotice{
 			step:        step,
 			reason:      strings.Clone(c.GetMissing()),
@@ -261,7 +262,7 @@ func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
 			timeUnknown: c.GetTimeUnknown() && m.entry.Level >= feature.UnknownTimes,
 		})
 	}
-	return Result{}
+	return machine.Result{}
 }
 
 // recordRefused records a refused step as missing, if the reason of the refusal, the parameter why, means that the instance lacks it. The
@@ -270,7 +271,7 @@ func (m missingStepRecorder) recordRefused(c *statev1.Step, why typesv1.Reason) 
 	if !m.active() || cmp.Or(c.GetAction(), c.GetToState()) == "" || rowWaits(c, why) {
 		return
 	}
-	exists := func() bool { return m.shard.loadRecord(KeyOf(c.GetKey())).Instance() != nil }
+	exists := func() bool { return m.shard.loadRecord(machine.KeyOf(c.GetKey())).Instance() != nil }
 	switch why {
 	case typesv1.Reason_REASON_INVALID_ARGUMENT, typesv1.Reason_REASON_LIMIT_EXCEEDED, typesv1.Reason_REASON_REQUEST_ID_REUSED,
 		typesv1.Reason_REASON_OUTCOME_UNKNOWN, typesv1.Reason_REASON_HELD_LIMIT, typesv1.Reason_REASON_MODEL_LIMIT:
@@ -293,7 +294,7 @@ func (m missingStepRecorder) recordRefused(c *statev1.Step, why typesv1.Reason) 
 
 // hasArrived reports whether a step is stored already, and so has overtaken the news that it is missing.
 func (m missingStepRecorder) hasArrived(c *statev1.Step) bool {
-	rec := m.shard.loadRecord(KeyOf(c.GetKey()))
+	rec := m.shard.loadRecord(machine.KeyOf(c.GetKey()))
 	if rec.Instance() == nil {
 		return false
 	}
@@ -402,7 +403,7 @@ func (m missingStepRecorder) uncountArrivedCause(rec *judge.InstanceRecord, befo
 // remembersRequestsSince returns from which time on a live instance knows the request ids of its steps, or 0 if it knows all. If a held
 // step names a cause from before then, that is not known to be missing: it may be a stored step whose id is forgotten.
 func remembersRequestsSince(r *judge.InstanceRecord) int64 {
-	if r.Window.Len() < requests.MinRemembered || r.Window.At(0).Incarnation != r.Live.Incarnation {
+	if r.Window.Len() < settings.MinRemembered || r.Window.At(0).Incarnation != r.Live.Incarnation {
 		return 0
 	}
 	oldest, h := r.Window.At(0), &r.Live.History
@@ -449,7 +450,7 @@ func (m missingStepRecorder) mayHaveLostBeginning(rec *judge.InstanceRecord, st 
 		return false
 	}
 	r := m.shard.restore
-	lossy := r.State.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.mayLackStepsOf(KeyOf(st.cmd.GetKey()))
+	lossy := r.State.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.mayLackStepsOf(machine.KeyOf(st.cmd.GetKey()))
 	byRestore := lossy && r.followedAt <= st.arrived && st.arrived < r.followedAt+unknownAfterRestore
 	byRecovery := r.recovery != nil && st.arrived < r.recovery.GetEnded()+unknownAfterRestore
 	if byRestore || byRecovery {
@@ -509,7 +510,7 @@ func isSkipped(c *statev1.Step) bool { return c.GetObservation().GetReading().Ge
 
 // applySkipped applies the command that stands for a source's record which spex ingest could not map. It records the step as missing,
 // unless that record was read before or would have changed nothing. rec, the identifier's record in the shard, may be nil.
-func (m missingStepRecorder) applySkipped(key Key, rec *judge.InstanceRecord, c *statev1.Step) Result {
+func (m missingStepRecorder) applySkipped(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step) machine.Result {
 	if m.entry.Level < feature.AllHoles {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.AllHoles)
 	}
@@ -519,7 +520,7 @@ func (m missingStepRecorder) applySkipped(key Key, rec *judge.InstanceRecord, c 
 		answer.Reading = m.shard.beginReingest(rec, c)
 	}
 	if !m.isUnread(key, rec, c) || !m.wouldBeStep(rec, c) {
-		return Result{Value: answer}
+		return machine.Result{Value: answer}
 	}
 	m.dropSkippedBeforeInit(rec, c)
 	if rec == nil || findSkipped(*rec.MissingSteps(), c) < 0 {
@@ -528,7 +529,7 @@ func (m missingStepRecorder) applySkipped(key Key, rec *judge.InstanceRecord, c 
 		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Skipped, arrived: m.entry.Now, several: several})
 		m.entry.Now++ // steps without event times are dated by this clock, and the next one must come after the missing step
 	}
-	return Result{Value: answer}
+	return machine.Result{Value: answer}
 }
 
 // reingestReplaces reports whether a re-ingest may replace the instance in rec, so that all its source records are judged anew. c stands
@@ -544,7 +545,7 @@ func (m missingStepRecorder) reingestReplaces(rec *judge.InstanceRecord, c *stat
 
 // isUnread reports whether a source record that spex ingest could not map, for which c stands, is new to its identifier: the identifier has
 // seen neither its position nor a copy of its event.
-func (m missingStepRecorder) isUnread(key Key, rec *judge.InstanceRecord, c *statev1.Step) bool {
+func (m missingStepRecorder) isUnread(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
 	last, read := m.shard.lookUpPosition(key, rec, o, positions.ForDedupe(o))
 	if read != positionUnread && last.SkippedRangeOf(o.GetPosition().GetMajor()) < 0 {

@@ -11,10 +11,11 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
-	"github.com/spexio/spex/fsm/internal/requests"
 	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/internal/verdict/missingstep"
@@ -106,7 +107,7 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 	}
 	playRentals(t, feature.MissingSteps, cases)
 	for _, tt := range cases {
-		r := newRental(t, tt.file, FeatureLevel)
+		r := newRental(t, tt.file, feature.Newest)
 		r.play(strings.ReplaceAll(tt.script, "- t=10s missing=dropped", "- t=10s missing=dropped several=yes")) // these cases need two steps
 		accused := func(outcome string) string { return strings.TrimSpace(strings.Split(outcome, "(")[0]) }
 		if got := r.outcome(); accused(got) != accused(tt.want) {
@@ -181,7 +182,7 @@ func TestAStateWithItsOwnNameTimesOutAfterAMark(t *testing.T) {
 }
 
 func TestMarksAreBounded(t *testing.T) {
-	r := newRental(t, "rental", FeatureLevel)
+	r := newRental(t, "rental", feature.Newest)
 	r.play("begin")
 	for i := range 3 * missingstep.MaxSteps {
 		r.play(fmt.Sprintf("charge t=%ds missing=dropped", 2+i))
@@ -252,7 +253,7 @@ func TestALearnedModelAccusesNoCorrectInstance(t *testing.T) {
 			sender := dice.IntN(2)
 			queues[sender] = append(queues[sender], line)
 		}
-		r := newRental(t, file, FeatureLevel)
+		r := newRental(t, file, feature.Newest)
 		r.play("begin")
 		for len(queues[0])+len(queues[1]) > 0 {
 			switch n := dice.IntN(20); {
@@ -348,7 +349,7 @@ func (r *rental) verdicts() string {
 
 // playPayroll plays a script from the last released level on if it has an upgrade.
 func playPayroll(t *testing.T, script string) *rental {
-	r := newRental(t, "payroll", FeatureLevel)
+	r := newRental(t, "payroll", feature.Newest)
 	if strings.Contains(script, "upgrade") {
 		r = newRental(t, "payroll", feature.MissingSteps)
 	}
@@ -402,7 +403,7 @@ func TestEachHoleLeavesTheSameKnown(t *testing.T) {
 func TestAHoleExcusesNoMoreThanItExplains(t *testing.T) {
 	const takeTwice = "; take t=20s; take t=30s"
 	var manyRequests string
-	for i := range 2 * requests.MinRemembered {
+	for i := range 2 * settings.MinRemembered {
 		manyRequests += fmt.Sprintf("; claim n=1 id=%d", 10+i)
 	}
 	for _, tt := range []struct{ name, script, want string }{
@@ -474,10 +475,10 @@ func TestManyMarksWithdrawNoProvedFinding(t *testing.T) {
 
 // The first of two steps that are out of reach is taken at the end. The second follows it, and is late all the same.
 func TestAStepAfterOneWithoutAPlaceIsLateToo(t *testing.T) {
-	for level, want := range map[uint32]string{feature.OneStep - 1: "eyes", FeatureLevel: ""} {
+	for level, want := range map[uint32]string{feature.OneStep - 1: "eyes", feature.Newest: ""} {
 		r := newRental(t, "payroll", level)
 		r.play(hired + "; claim n=1 v=1 t=3s; claim n=2 v=4 t=10s")
-		for i := range 2 * MaxReplayed {
+		for i := range 2 * judge.MaxReplayed {
 			r.play(fmt.Sprintf("grant v=%d t=%dms", i+5, 20_000+100*i))
 		}
 		r.play("lend n=1 v=2 t=4s; approve n=2 v=3 t=5s")
@@ -533,7 +534,7 @@ func TestOnlyAnErasedIdentifierGetsNoMark(t *testing.T) {
 	r.apply(&statev1.Command{Kind: &statev1.Command_Erase{Erase: &statev1.Erasure{
 		Number: 1, Namespace: rentalKey.Namespace, Instances: []*statev1.ErasedInstance{{Id: rentalKey.ID}},
 	}}})
-	for key, want := range map[Key]bool{rentalKey: false, {Namespace: "default", ID: "b"}: true} {
+	for key, want := range map[machine.Key]bool{rentalKey: false, {Namespace: "default", ID: "b"}: true} {
 		r.apply(stepCommand(key, "hire", "", &statev1.Step{}))
 		if marked := r.shard.records.Peek(key) != nil; marked != want {
 			t.Errorf("%s has a mark: %v", key.ID, marked)
@@ -591,7 +592,7 @@ func TestStepsThatOnlyAnAssumedStateAllowsAreNamedIfALaterStepDeviates(t *testin
 }
 
 func TestAReplayKeepsAnExcusedTimeout(t *testing.T) {
-	r := newRental(t, "kiln", FeatureLevel)
+	r := newRental(t, "kiln", feature.Newest)
 	r.play("begin; bake t=2s; bake t=9s; bake t=12s missing=refused; wait; bake t=5s")
 	if got := r.verdicts(); got != "?refused" {
 		t.Errorf("got %q", got)
@@ -600,7 +601,7 @@ func TestAReplayKeepsAnExcusedTimeout(t *testing.T) {
 
 // Otherwise the timers and the search would hand that deadline to each other without an end.
 func TestAReplayKeepsAnExcusedDeadlineThatHasNoName(t *testing.T) {
-	r := newRental(t, "reminders", FeatureLevel)
+	r := newRental(t, "reminders", feature.Newest)
 	r.play("begin; lend t=2s; note t=9s; return t=12s missing=refused; wait")
 	before := r.verdicts()
 	if !strings.HasSuffix(before, " ?refused") {
@@ -670,8 +671,8 @@ func TestLateNewsOfAMissingStepPutsAPassInDoubt(t *testing.T) {
 					t.Errorf("level %d: the list has %q, want %q after %s", level, got, rule, r)
 				}
 			}
-			expect(FeatureLevel, news+"; "+tt.after, tt.want)
-			expect(FeatureLevel, tt.after+"; "+news, tt.want)
+			expect(feature.Newest, news+"; "+tt.after, tt.want)
+			expect(feature.Newest, tt.after+"; "+news, tt.want)
 			expect(feature.MissingSteps, tt.after+"; "+news, "")
 		})
 	}
@@ -690,7 +691,7 @@ func TestLateNewsOfAMissingStepBeforeAMigration(t *testing.T) {
 		{"a step that did not happen", "vault", row + earlierRow, "vault", "leave", "", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			r := newRental(t, tt.file, FeatureLevel)
+			r := newRental(t, tt.file, feature.Newest)
 			r.play(tt.steps + "; migrate " + tt.next + "; " + tt.missing + " t=100s missing=dropped")
 			if got := r.doubtedRules(); got != tt.doubted {
 				t.Errorf("got %q, want %q after %s", got, tt.doubted, r)
@@ -748,7 +749,7 @@ func TestAPurgeWithdrawsOnlyItsOwnFindings(t *testing.T) {
 		{"a deletion long before it", closed + batch + "6h " + batch + "-forget", "fees"},
 		{"forgotten for another reason", closed + batch + "forget", "fees"},
 	} {
-		r := newRental(t, "rental_purged", FeatureLevel)
+		r := newRental(t, "rental_purged", feature.Newest)
 		r.playRows(tt.script)
 		if got := r.outcome(); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)

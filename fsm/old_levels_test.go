@@ -14,7 +14,11 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -40,8 +44,8 @@ func TestEntriesOfLevel1(t *testing.T) {
 func compareWithLevel(t *testing.T, level int, got *strings.Builder) {
 	file := fmt.Sprintf("testdata/level%d.txt", level)
 	if *release {
-		if FeatureLevel != level {
-			t.Fatalf("this build has the feature level %d: only a build of level %d can write these states", FeatureLevel, level)
+		if feature.Newest != level {
+			t.Fatalf("this build has the feature level %d: only a build of level %d can write these states", feature.Newest, level)
 		}
 		if err := os.WriteFile(file, []byte(got.String()), 0o600); err != nil {
 			t.Fatal(err)
@@ -118,7 +122,7 @@ func (l *oldLog) entry(cmds ...*statev1.Command) {
 		digest = append(digest, state[:]...)
 	}
 	for _, res := range results {
-		digest = fmt.Append(digest, ReasonOf(machinetest.AsErr(res)).Number(), " ")
+		digest = fmt.Append(digest, refusal.ReasonOf(machinetest.AsErr(res)).Number(), " ")
 	}
 	l.sum = sha256.Sum256(digest)
 }
@@ -245,17 +249,17 @@ func varyForLevel4(l *oldLog, m proto.Message) {
 // oldShard draws the entries of a shard.
 type oldShard struct {
 	oldLog
-	specs []SpecKey
-	ids   []Key
+	specs []machine.SpecKey
+	ids   []machine.Key
 }
 
 func newOldShard(t *testing.T, seed uint64, level uint32, vary func(*oldLog, proto.Message)) *oldShard {
 	o := &oldShard{oldLog: oldLog{T: t, m: NewShard(), fresh: func() machinetest.Machine { return NewShard() }, rand: rand.NewPCG(seed, 1), now: base, level: level, vary: vary}}
 	o.draw = o.commands
 	for _, id := range []string{"1", "2", "3", "4"} {
-		o.ids = append(o.ids, Key{Namespace: "a", ID: id})
+		o.ids = append(o.ids, machine.Key{Namespace: "a", ID: id})
 	}
-	for _, key := range []SpecKey{{Namespace: "a", Name: "order", Version: 1}, {Namespace: "a", Name: "order", Version: 2}, {Namespace: "a", Name: "other", Version: 1}} {
+	for _, key := range []machine.SpecKey{{Namespace: "a", Name: "order", Version: 1}, {Namespace: "a", Name: "order", Version: 2}, {Namespace: "a", Name: "other", Version: 1}} {
 		o.specs = append(o.specs, key)
 		o.entry(o.install(key)...)
 	}
@@ -264,9 +268,9 @@ func newOldShard(t *testing.T, seed uint64, level uint32, vary func(*oldLog, pro
 
 func (o *oldShard) shard() *Shard { return o.m.(*Shard) }
 
-func (o *oldShard) spec() SpecKey { return o.specs[o.n(len(o.specs))] }
+func (o *oldShard) spec() machine.SpecKey { return o.specs[o.n(len(o.specs))] }
 
-func (o *oldShard) key() Key { return o.ids[o.n(len(o.ids))] }
+func (o *oldShard) key() machine.Key { return o.ids[o.n(len(o.ids))] }
 
 func (o *oldShard) commands() []*statev1.Command {
 	var cmds []*statev1.Command
@@ -325,7 +329,7 @@ func (o *oldShard) request() *statev1.Command {
 
 // verdicts judges steps that await a verdict, some of them by the wrong versions.
 func (o *oldShard) verdicts() (cmds []*statev1.Command) {
-	for _, c := range o.shard().Cases(StepRef{}, 3) {
+	for _, c := range o.shard().Cases(machine.StepRef{}, 3) {
 		verdict := []typesv1.Verdict{ok, still, still, not, not}[o.n(5)]
 		cmds = append(cmds, verdictCommand(c.Ref, &typesv1.Judgement{
 			Verdict: verdict, Reason: o.of("A", "B"), Explanation: "Because.", Grade: o.of("EQUIVALENT", "COVERAGE_GAP"), WithPending: []typesv1.Verdict{0, still, not}[o.n(3)],
@@ -365,10 +369,10 @@ func (o *oldShard) work(kind int) []*statev1.Command {
 		}
 		return []*statev1.Command{{Kind: &statev1.Command_DropSpecification{DropSpecification: &statev1.DropSpecification{Spec: key.Proto()}}}}
 	}
-	return o.install(SpecKey{Namespace: key.Namespace, Name: key.Name, Version: key.Version + uint64(o.n(2))})
+	return o.install(machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: key.Version + uint64(o.n(2))})
 }
 
-func (o *oldShard) install(key SpecKey) []*statev1.Command {
+func (o *oldShard) install(key machine.SpecKey) []*statev1.Command {
 	c := &statev1.SpecificationContent{Specification: o.oldSpec(key.Name), Model: &statev1.ModelContent{}}
 	if o.n(3) > 0 {
 		c.FrontierTable = oldTable()
@@ -392,10 +396,10 @@ func (o *oldShard) install(key SpecKey) []*statev1.Command {
 }
 
 // extend adds the learned transitions to the model, and some imported ones.
-func (o *oldShard) extend(key SpecKey, version uint64) []*statev1.Command {
+func (o *oldShard) extend(key machine.SpecKey, version uint64) []*statev1.Command {
 	c := &statev1.ModelContent{FromVersion: version, Version: version + 1, Complete: o.n(3) == 0}
 	for _, item := range o.shard().Outbox(20) {
-		if SpecKeyOf(item.GetSpec()) == key && item.GetDeviation() == nil {
+		if machine.SpecKeyOf(item.GetSpec()) == key && item.GetDeviation() == nil {
 			c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: item.GetTransition(), Version: version + 1})
 		}
 	}
@@ -410,7 +414,7 @@ func (o *oldShard) extend(key SpecKey, version uint64) []*statev1.Command {
 type oldCatalog struct{ oldLog }
 
 func newOldCatalog(t *testing.T, seed uint64) *oldCatalog {
-	o := &oldCatalog{oldLog{T: t, m: NewCatalog(), fresh: func() machinetest.Machine { return NewCatalog() }, rand: rand.NewPCG(seed, 2), now: base}}
+	o := &oldCatalog{oldLog{T: t, m: catalog.New(), fresh: func() machinetest.Machine { return catalog.New() }, rand: rand.NewPCG(seed, 2), now: base}}
 	o.draw = o.commands
 	o.entry(&statev1.Command{Kind: &statev1.Command_FormCluster{FormCluster: &statev1.FormCluster{
 		ClusterId: "c", Shards: 2, Replicas: 1, FeatureLevel: 1, Nodes: []*statev1.Node{{Id: "n1", FeatureLevel: 1}},
@@ -421,14 +425,14 @@ func newOldCatalog(t *testing.T, seed uint64) *oldCatalog {
 	return o
 }
 
-func (o *oldCatalog) catalog() *Catalog { return o.m.(*Catalog) }
+func (o *oldCatalog) catalog() *catalog.Catalog { return o.m.(*catalog.Catalog) }
 
 // key is most often the version that new instances get.
-func (o *oldCatalog) key() SpecKey {
+func (o *oldCatalog) key() machine.SpecKey {
 	name := o.of("order", "order", "loan")
 	v, found := o.catalog().Spec("default", name, 0)
 	if !found || o.n(4) == 0 {
-		return SpecKey{Namespace: "default", Name: name, Version: uint64(1 + o.n(4))}
+		return machine.SpecKey{Namespace: "default", Name: name, Version: uint64(1 + o.n(4))}
 	}
 	return v.Key
 }
@@ -489,13 +493,13 @@ func (o *oldCatalog) command() []*statev1.Command {
 }
 
 // items returns the items that a shard hands over.
-func (o *oldCatalog) items(key SpecKey) (items []*statev1.OutboxItem) {
+func (o *oldCatalog) items(key machine.SpecKey) (items []*statev1.OutboxItem) {
 	for i, t := range o.transitions(4) {
 		item := &statev1.OutboxItem{Id: o.index + uint64(i), Spec: key.Proto(), Transition: t}
 		if o.n(2) == 0 {
 			item.Deviation = &statev1.Deviation{
 				Verdict: []typesv1.Verdict{still, not}[o.n(2)], Reason: "R", Explanation: "Because.", Grade: "EXTRA_BEHAVIOUR",
-				First: StepRef{Key: Key{Namespace: "default", ID: "k"}, Incarnation: o.index, Seq: 2}.Proto(), TimeUnixNano: o.now.UnixNano(),
+				First: machine.StepRef{Key: machine.Key{Namespace: "default", ID: "k"}, Incarnation: o.index, Seq: 2}.Proto(), TimeUnixNano: o.now.UnixNano(),
 			}
 		}
 		items = append(items, item)
@@ -503,7 +507,7 @@ func (o *oldCatalog) items(key SpecKey) (items []*statev1.OutboxItem) {
 	return items
 }
 
-func (o *oldCatalog) judge(key SpecKey) (cmds []*statev1.Command) {
+func (o *oldCatalog) judge(key machine.SpecKey) (cmds []*statev1.Command) {
 	task, _ := o.catalog().JointTask(key, 1)
 	for _, t := range task.Next {
 		cmds = append(cmds, machinetest.JudgeCommand(key, t, &typesv1.JointJudgement{
@@ -513,7 +517,7 @@ func (o *oldCatalog) judge(key SpecKey) (cmds []*statev1.Command) {
 	return cmds
 }
 
-func (o *oldCatalog) review(key SpecKey, version uint64) []*statev1.Command {
+func (o *oldCatalog) review(key machine.SpecKey, version uint64) []*statev1.Command {
 	list := o.transitions(3)
 	switch o.n(4) {
 	case 0:
@@ -529,7 +533,7 @@ func (o *oldCatalog) review(key SpecKey, version uint64) []*statev1.Command {
 }
 
 // retire begins to retire old versions, and makes the shards drop them.
-func (o *oldCatalog) retire(key SpecKey) []*statev1.Command {
+func (o *oldCatalog) retire(key machine.SpecKey) []*statev1.Command {
 	keys := append(o.catalog().Retirable(2), key)
 	var cmds []*statev1.Command
 	for _, k := range keys {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
@@ -269,7 +270,7 @@ func TestAnInstanceLeavesItsPossibleDeviationOnce(t *testing.T) {
 		"1 counted, 0 withdrawn, 1 gone": func(l *log) { l.Do(machinetest.EraseCommand(1, "a")) },
 	} {
 		l, s := newShardLog(t)
-		l.Do(installFileAs(t, "plan", SpecKey{Namespace: "default", Name: "plan", Version: 1}))
+		l.Do(installFileAs(t, "plan", machine.SpecKey{Namespace: "default", Name: "plan", Version: 1}))
 		read(l, 0)
 		end(l)
 		var got []string
@@ -293,7 +294,7 @@ func TestALaterMarkLeavesTheTimeoutOfAnEarlierStay(t *testing.T) {
 func TestAMissingStepTakesItsPlaceAtEveryAge(t *testing.T) {
 	for age := range 2 * judge.MaxSavedApart {
 		r := newRental(t, "plan", feature.AfterAllInReach)
-		r.play("begin" + inOrder + strings.Repeat("; charge t=8s", MaxReplayed-8+age))
+		r.play("begin" + inOrder + strings.Repeat("; charge t=8s", judge.MaxReplayed-8+age))
 		r.play("charge id=1 t=10s missing=refused; charge t=12s; charge t=13s; charge id=1 t=10s")
 		if got := r.outcome(); got != "" {
 			t.Errorf("after %d further steps: %q", age, got)

@@ -12,13 +12,14 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
+	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // provedSentences returns the sentences of the deviations that the shard has reported and not withdrawn.
 func (r *rental) provedSentences() (list []string) {
-	for _, report := range r.shard.Reports(0, ReportFilter{}, 1000).Reports {
+	for _, report := range r.shard.Reports(0, reports.Filter{}, 1000).Reports {
 		switch {
 		case report.GetFinding().GetWithdrawn(), report.Kind == ledger.Unchecked:
 		case report.Finding != nil:
@@ -56,7 +57,7 @@ func (r *rental) possibleSentence() (reason, sentence string) {
 	if st, kept := v.Step(possible.Newest(all[0])); kept {
 		elsewhere["step"] = st.PossibleDeviations()[0].Explanation
 	}
-	for _, report := range r.shard.Reports(0, ReportFilter{}, 1000).Reports {
+	for _, report := range r.shard.Reports(0, reports.Filter{}, 1000).Reports {
 		if report.Kind == ledger.Possible {
 			elsewhere["report"] = r.shard.Finding(report).Explanation
 		}

@@ -28,6 +28,7 @@ import (
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/kv/reserve"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/testkit/allocated"
 	"github.com/spexio/spex/internal/testkit/filled"
 	"github.com/spexio/spex/internal/testkit/long"
@@ -38,7 +39,7 @@ import (
 
 // The tombstone of an instance must not keep its memory.
 func TestATombstoneFreesItsInstance(t *testing.T) {
-	key := Key{Namespace: "default", ID: "a"}
+	key := machine.Key{Namespace: "default", ID: "a"}
 	for name, end := range map[string]func(*tills){
 		"deleted":   func(w *tills) { w.Do(deleteCommand(key, &statev1.DeleteInstance{RequestId: "delete"})) },
 		"forgotten": func(w *tills) { w.Do(seen("a", "", &statev1.Observation{Mode: statev1.Observation_MODE_FORGET})) },
@@ -67,7 +68,7 @@ func TestLargeMetadataStaysWithinTheCache(t *testing.T) {
 	w.s.SetCacheBytes(limit)
 	for i := range 60 {
 		meta := map[string]string{"note": strings.Repeat("x", note)}
-		w.Do(initCommand(Key{Namespace: "default", ID: strings.Repeat("a", i+1)}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, Meta: meta}))
+		w.Do(initCommand(machine.Key{Namespace: "default", ID: strings.Repeat("a", i+1)}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, Meta: meta}))
 	}
 	held := 0
 	for _, c := range w.s.records.Entries {
@@ -82,7 +83,7 @@ func TestLargeMetadataStaysWithinTheCache(t *testing.T) {
 
 // A position changes in place, but not in a view that a reader has taken before.
 func TestAViewKeepsItsPosition(t *testing.T) {
-	key, w := Key{Namespace: "default", ID: "a"}, newTills(t, byName)
+	key, w := machine.Key{Namespace: "default", ID: "a"}, newTills(t, byName)
 	w.Do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: 1}))
 	var views []*InstanceView
 	for major := range uint64(3) {
@@ -209,7 +210,7 @@ func recordBytes(t testing.TB, r *judge.InstanceRecord) []byte {
 // How many records stay open follows from the memory. Those in use stay open, and a packed one opens for its next step.
 func TestOpenRecordsFollowFromMemoryAndUse(t *testing.T) {
 	const instances = 3000
-	first, busy := Key{Namespace: "default", ID: "k1"}, Key{Namespace: "default", ID: "k0"}
+	first, busy := machine.Key{Namespace: "default", ID: "k1"}, machine.Key{Namespace: "default", ID: "k0"}
 	for _, c := range []struct {
 		cache       int64
 		least, most int
@@ -217,7 +218,7 @@ func TestOpenRecordsFollowFromMemoryAndUse(t *testing.T) {
 		l, s := newOrders(t, sealed, model.Init("new"), payStep)
 		s.SetCacheBytes(c.cache)
 		for n := range instances {
-			l.Do(initCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", n)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.Numbered("r", n)}))
+			l.Do(initCommand(machine.Key{Namespace: "default", ID: machinetest.Numbered("k", n)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.Numbered("r", n)}))
 			l.Do(initCommand(busy, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "r0"}))
 			if cached := s.records.Entries[busy]; cached.Open == nil {
 				t.Fatalf("cache of %d: the busy record is packed after %d others", c.cache, n)
@@ -237,12 +238,12 @@ func TestOpenRecordsFollowFromMemoryAndUse(t *testing.T) {
 // An instance that reaches a final state leaves the cache with the next write, unless it goes on taking steps there.
 func TestFinishedInstancesLeaveFirst(t *testing.T) {
 	l, s := newOrders(t, learning)
-	running, finished, busy := Key{Namespace: "default", ID: "running"}, Key{Namespace: "default", ID: "finished"}, Key{Namespace: "default", ID: "busy"}
-	for _, key := range []Key{running, finished, busy} {
+	running, finished, busy := machine.Key{Namespace: "default", ID: "running"}, machine.Key{Namespace: "default", ID: "finished"}, machine.Key{Namespace: "default", ID: "busy"}
+	for _, key := range []machine.Key{running, finished, busy} {
 		l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 		l.Do(stepCommand(key, "pay", "paid", &statev1.Step{}))
 	}
-	for _, key := range []Key{finished, busy, busy} {
+	for _, key := range []machine.Key{finished, busy, busy} {
 		l.Do(stepCommand(key, "ship", "shipped", &statev1.Step{}))
 	}
 	if err := s.records.Flush(); err != nil {
@@ -262,11 +263,11 @@ func TestSomeLongRecordsStayOpen(t *testing.T) {
 	s.records.Limits.Segments.MaxUncut = math.MaxInt // as during an upgrade
 	round := func(from, to int) {
 		for i := from; i < to; i++ {
-			l.Do(stepCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, "tick", "new", &statev1.Step{}))
+			l.Do(stepCommand(machine.Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, "tick", "new", &statev1.Step{}))
 		}
 	}
 	for i := range 20 {
-		key := Key{Namespace: "default", ID: machinetest.Numbered("k", i)}
+		key := machine.Key{Namespace: "default", ID: machinetest.Numbered("k", i)}
 		l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 		l.Entry(slices.Repeat([]*statev1.Command{stepCommand(key, "tick", "new", &statev1.Step{})}, 200)...)
 	}
@@ -276,7 +277,7 @@ func TestSomeLongRecordsStayOpen(t *testing.T) {
 		round(from, from+10)
 		stay := 0
 		for i := from; i < from+10; i++ {
-			if c := s.records.Entries[Key{Namespace: "default", ID: machinetest.Numbered("k", i)}]; c != nil && c.Open != nil {
+			if c := s.records.Entries[machine.Key{Namespace: "default", ID: machinetest.Numbered("k", i)}]; c != nil && c.Open != nil {
 				stay++
 			}
 			round(i, i+1)
@@ -334,20 +335,20 @@ func borrower(t *testing.T, from *reserve.Reserve) (*log, *Shard) {
 	return l, s
 }
 
-func tick(key Key) *statev1.Command { return stepCommand(key, "tick", "new", &statev1.Step{}) }
+func tick(key machine.Key) *statev1.Command { return stepCommand(key, "tick", "new", &statev1.Step{}) }
 
-func beginLong(l *log, key Key) {
+func beginLong(l *log, key machine.Key) {
 	l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 	l.Entry(slices.Repeat([]*statev1.Command{tick(key)}, 999)...)
 }
 
-func isOpen(s *Shard, key Key) bool {
+func isOpen(s *Shard, key machine.Key) bool {
 	c := s.records.Entries[key]
 	return c != nil && c.Open != nil
 }
 
 func TestALongRecordStaysOpenAndChangesNoResult(t *testing.T) {
-	key := Key{Namespace: "default", ID: "long"}
+	key := machine.Key{Namespace: "default", ID: "long"}
 	var dumps [][]byte
 	for _, memory := range []int{0, longRecordBytes} {
 		l, s := borrower(t, reserve.New(memory, func() {}))
@@ -371,7 +372,7 @@ func TestALongRecordStaysOpenAndChangesNoResult(t *testing.T) {
 }
 
 func TestBorrowedMemoryGoesToTheShardThatUsesIt(t *testing.T) {
-	key, recalls := Key{Namespace: "default", ID: "long"}, 0
+	key, recalls := machine.Key{Namespace: "default", ID: "long"}, 0
 	shared := reserve.New(longRecordBytes, func() { recalls++ })
 	firstLog, first := borrower(t, shared)
 	secondLog, second := borrower(t, shared)
@@ -394,7 +395,7 @@ func TestBorrowedMemoryGoesToTheShardThatUsesIt(t *testing.T) {
 }
 
 func TestBorrowedMemoryComesBack(t *testing.T) {
-	key := Key{Namespace: "default", ID: "long"}
+	key := machine.Key{Namespace: "default", ID: "long"}
 	for name, end := range map[string]func(*log, *Shard){
 		"the instance is deleted": func(l *log, _ *Shard) {
 			l.Do(&statev1.Command{Kind: &statev1.Command_DeleteInstance{DeleteInstance: &statev1.DeleteInstance{Key: key.Proto()}}})
@@ -425,7 +426,7 @@ func TestBorrowedMemoryComesBack(t *testing.T) {
 }
 
 func TestALongRecordIsCopiedOnceOnItsWayToTheStore(t *testing.T) {
-	key := Key{Namespace: "default", ID: "long"}
+	key := machine.Key{Namespace: "default", ID: "long"}
 	l, s := borrower(t, reserve.New(16<<20, func() {}))
 	beginLong(l, key)
 	data := string(rules.AppendField(nil, "note", strings.Repeat("x", 500)))
@@ -551,8 +552,8 @@ func TestAStepInOrderNeedsOnlyTheHead(t *testing.T) {
 		"a source and a program":     {turn: deposit + " at=db/# db=1; take id=t# t=@ data=n:1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a := newAccount(t, FeatureLevel)
-			a.grow(MaxRemembered, tt.turn)
+			a := newAccount(t, feature.Newest)
+			a.grow(settings.MaxRemembered, tt.turn)
 			if tt.earlier != "" {
 				a.turn(tt.earlier)
 			}
@@ -579,10 +580,10 @@ func TestAStepInOrderNeedsOnlyTheHead(t *testing.T) {
 }
 
 func TestARetryIsFoundInEveryPiece(t *testing.T) {
-	a := newAccount(t, FeatureLevel)
-	a.grow(MaxRemembered+7, deposit)
+	a := newAccount(t, feature.Newest)
+	a.grow(settings.MaxRemembered+7, deposit)
 	before := a.lastSeq()
-	for a.turns = 7; a.turns < MaxRemembered+7; {
+	for a.turns = 7; a.turns < settings.MaxRemembered+7; {
 		a.turn(deposit)
 	}
 	if got := a.lastSeq(); got != before {
@@ -596,7 +597,7 @@ func TestARetryIsFoundInEveryPiece(t *testing.T) {
 }
 
 func TestReadersReadOnlyThePiecesThatTheyNeed(t *testing.T) {
-	a := newAccount(t, FeatureLevel)
+	a := newAccount(t, feature.Newest)
 	a.grow(300, deposit)
 	a.store.segmentsRead = 0
 	bare, _, _ := a.shard.InstanceWith(rentalKey, nil)
@@ -644,7 +645,7 @@ func TestARecordIsCutWhenItIsWrittenAfterTheUpgrade(t *testing.T) {
 	expect("after a retry", recordstore.FormatWithoutSegments)
 	a.grow(1, deposit)
 	expect("after a step", recordstore.StoreFormat)
-	a = newAccount(t, FeatureLevel)
+	a = newAccount(t, feature.Newest)
 	a.grow(recordstore.DefaultLimits.Segments.MaxUncut-2, deposit)
 	expect("with a short instance", recordstore.FormatWithoutSegments)
 }
@@ -653,9 +654,9 @@ func TestPiecesEndWithTheirSteps(t *testing.T) {
 	for name, end := range map[string]func(*account){
 		"pruned":  func(a *account) { a.turn("close t=@; wait") },
 		"erased":  func(a *account) { a.apply(machinetest.EraseCommand(1, rentalKey.ID)) },
-		"trimmed": func(a *account) { a.grow(MaxRemembered+1, deposit) },
+		"trimmed": func(a *account) { a.grow(settings.MaxRemembered+1, deposit) },
 	} {
-		a := newAccount(t, FeatureLevel)
+		a := newAccount(t, feature.Newest)
 		a.grow(200, deposit)
 		had := a.segments()
 		end(a)
@@ -668,7 +669,7 @@ func TestPiecesEndWithTheirSteps(t *testing.T) {
 }
 
 func TestOverwrittenPiecesOfAnErasedInstanceCountAsRemoved(t *testing.T) {
-	a := newAccount(t, FeatureLevel)
+	a := newAccount(t, feature.Newest)
 	a.grow(100, deposit)
 	had := len(a.segments())
 	a.apply(machinetest.EraseCommand(1, rentalKey.ID))
@@ -697,7 +698,7 @@ func TestAMissingOrDamagedPieceIsDamage(t *testing.T) {
 		return err == nil
 	}
 	answer := func(a *account) bool {
-		_, ok := a.shard.Answer(StepRef{Key: rentalKey, Incarnation: a.shard.records.Peek(rentalKey).Incarnation, Seq: 22})
+		_, ok := a.shard.Answer(machine.StepRef{Key: rentalKey, Incarnation: a.shard.records.Peek(rentalKey).Incarnation, Seq: 22})
 		return ok
 	}
 	instance := func(a *account) bool {
@@ -718,7 +719,7 @@ func TestAMissingOrDamagedPieceIsDamage(t *testing.T) {
 	} {
 		for name, damage := range damages {
 			for i, succeeds := range readers {
-				a := newAccount(t, FeatureLevel)
+				a := newAccount(t, feature.Newest)
 				a.grow(70, deposit)
 				reader := recordstore.SegmentReader{Store: a.store, Key: rentalKey}
 				values := reader.Get(recordstore.SegmentID{List: of, Number: 1}, recordstore.SegmentID{List: of, Number: 2})
@@ -739,7 +740,7 @@ func TestASearchForLostCommitsReadsFewHistoriesAtATime(t *testing.T) {
 	const instances = 5
 	l, s := newOrders(t, learning)
 	for i := range instances {
-		beginLong(l, Key{Namespace: "default", ID: machinetest.Numbered("k", i)})
+		beginLong(l, machine.Key{Namespace: "default", ID: machinetest.Numbered("k", i)})
 	}
 	mustCheckpoint(t, s)
 	s.records.Limits.Bytes = 50_000 // all heads, or less than one history
@@ -765,7 +766,7 @@ type crowd struct {
 	cached cachedCopies
 	index  uint64
 	now    time.Time
-	keys   []Key
+	keys   []machine.Key
 }
 
 var (
@@ -781,10 +782,10 @@ func newCrowd(t *testing.T, rt *rapid.T) *crowd {
 			def := machinetest.Order()
 			def.Name = name
 			withDeadlines(def, i)
-			c.entry(installCommand(SpecKey{Namespace: namespace, Name: name, Version: 1}, machinetest.Inline(t, content(def, model.Init("new"), payStep, model.Transition{From: "paid", Action: "ship", To: "shipped"})), sealed, 1))
+			c.entry(installCommand(machine.SpecKey{Namespace: namespace, Name: name, Version: 1}, machinetest.Inline(t, content(def, model.Init("new"), payStep, model.Transition{From: "paid", Action: "ship", To: "shipped"})), sealed, 1))
 		}
 		for i := range map[bool]int{true: 24, false: 2}[namespace == "a"] {
-			c.keys = append(c.keys, Key{Namespace: namespace, ID: machinetest.Numbered("k", i)})
+			c.keys = append(c.keys, machine.Key{Namespace: namespace, ID: machinetest.Numbered("k", i)})
 		}
 	}
 	for range rapid.IntRange(1, 12).Draw(rt, "entries") {
@@ -810,7 +811,7 @@ func (c *crowd) change() {
 	for _, d := range due {
 		cmds = append(cmds, d.Command())
 	}
-	for _, w := range c.s.Cases(StepRef{}, 3) {
+	for _, w := range c.s.Cases(machine.StepRef{}, 3) {
 		cmds = append(cmds, verdictCommand(w.Ref, judgementOf(w, not)))
 	}
 	for _, key := range c.keys {
@@ -828,7 +829,7 @@ func (c *crowd) change() {
 }
 
 // all returns the instances of some slots, which it asks for one by one.
-func (c *crowd) all(slots Slots) (list []Candidate) {
+func (c *crowd) all(slots machine.Slots) (list []Candidate) {
 	for _, key := range c.keys {
 		if v, ok := c.s.Instance(key); ok && slots.Owns(key) {
 			list = append(list, Candidate{v, c.s.judge.TerminalStatusOf(v.version, v.State) >= judge.UnconfirmedEnd})
@@ -877,9 +878,9 @@ func (c *crowd) check(s *Shard, all []Candidate) {
 			c.Fatalf("call %d returns %d instances: %v", calls, len(page), s.Err())
 		}
 	}
-	refs := func(list []Candidate) (refs []StepRef) {
+	refs := func(list []Candidate) (refs []machine.StepRef) {
 		for _, v := range list {
-			refs = append(refs, StepRef{Key: v.Key, Incarnation: v.Incarnation, Seq: v.Seq})
+			refs = append(refs, machine.StepRef{Key: v.Key, Incarnation: v.Incarnation, Seq: v.Seq})
 		}
 		return refs
 	}
@@ -908,7 +909,7 @@ func TestListsAgreeWithSingleReads(t *testing.T) {
 	long.Checks(t, 20)
 	rapid.Check(t, func(rt *rapid.T) {
 		c := newCrowd(t, rt)
-		all := c.all(AllSlots())
+		all := c.all(machine.AllSlots())
 		want, _ := c.s.Due(c.now.Add(15*time.Hour), -1)
 		for _, s := range append(c.cached.shards(), c.s) {
 			for range 8 {
@@ -927,7 +928,7 @@ func TestANarrowedShardHasOnlyItsSlots(t *testing.T) {
 	long.Checks(t, 10)
 	rapid.Check(t, func(rt *rapid.T) {
 		c := newCrowd(t, rt)
-		one, slots := c.cached.copies[1], rapid.SampledFrom([]Slots{{First: 0, End: 8192}, {First: 8192, End: 16384}, {First: 4096, End: 8192}}).Draw(rt, "slots")
+		one, slots := c.cached.copies[1], rapid.SampledFrom([]machine.Slots{{First: 0, End: 8192}, {First: 8192, End: 16384}, {First: 4096, End: 8192}}).Draw(rt, "slots")
 		mustCheckpoint(t, one.Shard)
 		one.narrow(slots)
 		all := c.all(slots)
@@ -964,8 +965,8 @@ func restored(t *testing.T, s *Shard) *Shard {
 }
 
 // identifiersIn counts the keys of a store by their identifiers. It leaves the pieces to checkSegments, since replicas cut differently.
-func identifiersIn(t *testing.T, store kv.Reader) map[Key]int {
-	counts := map[Key]int{}
+func identifiersIn(t *testing.T, store kv.Reader) map[machine.Key]int {
+	counts := map[machine.Key]int{}
 	if err := store.Scan([]byte(recordstore.AfterHead), []byte{0xff}, false, func(encoded, _ []byte) bool {
 		if key, ok := recordstore.IdentifierIn(encoded); ok && encoded[0] != recordstore.SegmentKind {
 			counts[key]++
@@ -993,7 +994,7 @@ func TestSortedChangesServeLaterSearches(t *testing.T) {
 			}
 			c.change()
 			for range 8 {
-				c.check(c.s, c.all(AllSlots()))
+				c.check(c.s, c.all(machine.AllSlots()))
 			}
 		}
 	})

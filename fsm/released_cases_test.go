@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/tape"
 	"github.com/spexio/spex/internal/verdict/timeline"
@@ -115,7 +116,7 @@ func countRecordedCases(t *testing.T, tp tape.Tape, steps map[string]int) {
 		}
 		before := make([]recordBefore, len(entry.Commands))
 		for i, cmd := range entry.Commands {
-			if rec := s.records.Peek(KeyOf(identifierOf(cmd))); rec != nil {
+			if rec := s.records.Peek(machine.KeyOf(identifierOf(cmd))); rec != nil {
 				before[i] = recordBefore{inSegments: recordstore.HasSegments(rec), heir: s.lazyMigrator().dueSuccessor(rec)}
 			}
 		}

@@ -11,11 +11,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/testkit/tape"
 	"github.com/spexio/spex/internal/testkit/tape/replay"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -136,8 +138,8 @@ func TestFormsOfRulesThatNeedLevel11(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		below, from := api.CheckFeatures(fsm.Cluster{FeatureLevel: 10}, def), api.CheckFeatures(fsm.Cluster{FeatureLevel: 11}, def)
-		if refused := fsm.ReasonOf(below) == typesv1.Reason_REASON_FEATURE_LEVEL; refused != needs || from != nil {
+		below, from := api.CheckFeatures(catalog.Cluster{FeatureLevel: 10}, def), api.CheckFeatures(catalog.Cluster{FeatureLevel: 11}, def)
+		if refused := refusal.ReasonOf(below) == typesv1.Reason_REASON_FEATURE_LEVEL; refused != needs || from != nil {
 			t.Errorf("%s: at level 10 %v, at level 11 %v", rule, below, from)
 		}
 	}

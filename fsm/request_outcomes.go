@@ -52,7 +52,7 @@ func (oc *requestOutcomeCounter) active() bool {
 }
 
 // countCommand counts the outcome of a command that was just applied with the result res, if it is a step or begins an instance.
-func (oc *requestOutcomeCounter) countCommand(cmd *statev1.Command, res Result) {
+func (oc *requestOutcomeCounter) countCommand(cmd *statev1.Command, res machine.Result) {
 	if !oc.active() || res.Err != nil && mustBeRetried(res.Err.Reason) {
 		return
 	}
@@ -80,11 +80,11 @@ func mustBeRetried(why typesv1.Reason) bool {
 
 // countBeginning counts the outcome of a command that begins an instance. If the instance exists already with the same specification, the
 // command counts as ignored on purpose, and not as refused.
-func (oc *requestOutcomeCounter) countBeginning(c *statev1.InitInstance, res Result) {
+func (oc *requestOutcomeCounter) countBeginning(c *statev1.InitInstance, res machine.Result) {
 	step := &statev1.Step{Key: c.GetKey(), Action: spec.Initialisation, EventTime: c.GetEventTime(), Specs: []string{c.GetSpec()}}
 	outcome := oc.outcomeOf(step, res)
 	inUse := outcome == ledger.Refused(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE)
-	if inUse && oc.shard.loadRecord(KeyOf(c.GetKey())).Spec.Name == c.GetSpec() {
+	if inUse && oc.shard.loadRecord(machine.KeyOf(c.GetKey())).Spec.Name == c.GetSpec() {
 		outcome = ledger.AlreadyBegun
 	}
 	oc.count(step, outcome)
@@ -92,7 +92,7 @@ func (oc *requestOutcomeCounter) countBeginning(c *statev1.InitInstance, res Res
 
 // countStep counts the outcome of a step with the result res. It leaves out what spex ingest counts itself: its refused steps, and the
 // source records that it could not map.
-func (oc *requestOutcomeCounter) countStep(c *statev1.Step, res Result) {
+func (oc *requestOutcomeCounter) countStep(c *statev1.Step, res machine.Result) {
 	if res.Err != nil && c.GetObservation().GetReading() != nil { // only spex ingest knows which of its refusals are final
 		return
 	}
@@ -103,7 +103,7 @@ func (oc *requestOutcomeCounter) countStep(c *statev1.Step, res Result) {
 }
 
 // outcomeOf returns what became of the request that is being applied, by its result. It returns ledger.Unaccounted if nothing tells.
-func (oc *requestOutcomeCounter) outcomeOf(c *statev1.Step, res Result) ledger.Outcome {
+func (oc *requestOutcomeCounter) outcomeOf(c *statev1.Step, res machine.Result) ledger.Outcome {
 	answer, _ := res.Value.(*StepResult)
 	switch {
 	case res.Err != nil:
@@ -144,7 +144,7 @@ func (oc *requestOutcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) 
 	if !oc.active() || outcome == ledger.Held {
 		return
 	}
-	s, key := oc.shard, KeyOf(c.GetKey())
+	s, key := oc.shard, machine.KeyOf(c.GetKey())
 	rec, from := s.loadRecord(key), senderOf(c, oc.current.principal)
 	if s.judge.Ledger.AwaitsAny() {
 		switch hash := eventHash(c); {
@@ -165,7 +165,7 @@ func (oc *requestOutcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) 
 	example := oc.exampleOf(rec, c, outcome)
 	for _, name := range oc.specsOf(rec, c) {
 		k := ledger.OutcomeKey(key.Namespace, name, from.reporter(), outcome)
-		if !belongsTo(rec, c) && !s.hasVersionOf(SpecKey{Namespace: key.Namespace, Name: name}) {
+		if !belongsTo(rec, c) && !s.hasVersionOf(machine.SpecKey{Namespace: key.Namespace, Name: name}) {
 			k = s.judge.Ledger.Bounded(k, func() bool { return len(s.versionsOf(key.Namespace, "")) > 0 })
 		}
 		switch {
@@ -212,7 +212,7 @@ func (oc *requestOutcomeCounter) positionHash(c *statev1.Step, outcome ledger.Ou
 	if outcome != ledger.MaybeErased || !at.GetGlobal() || oc.shard.machine.Level < feature.ErasedOnce {
 		return 0, false
 	}
-	key := KeyOf(c.GetKey())
+	key := machine.KeyOf(c.GetKey())
 	position := fmt.Sprintf("%s %d %d %d %d", at.GetSource(), at.GetMajor(), at.GetMinor(), groupOf(key), c.GetEventTime())
 	return requests.HashOf(requests.Step, key.Namespace, "", o.GetSpec(), "", position), true
 }
@@ -251,7 +251,7 @@ func (oc *requestOutcomeCounter) exampleOf(rec *judge.InstanceRecord, c *statev1
 	if !outcome.IsUnchecked() || mayBeErased {
 		return nil
 	}
-	ref := StepRef{Key: Key{Namespace: strings.Clone(c.GetKey().GetNamespace()), ID: strings.Clone(c.GetKey().GetId())}}
+	ref := machine.StepRef{Key: machine.Key{Namespace: strings.Clone(c.GetKey().GetNamespace()), ID: strings.Clone(c.GetKey().GetId())}}
 	if rec != nil {
 		ref.Incarnation = rec.Incarnation
 	}
@@ -312,7 +312,7 @@ func (oc *requestOutcomeCounter) withdrawOutOfOrder(namespace string, p position
 
 // countRecords applies the command CountRecords, which adds to the ledger the source records and steps that have reached no shard, such as
 // lines that spex ingest could not map. It also withdraws such counts for the inputs that a re-ingest reads again.
-func (oc *requestOutcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
+func (oc *requestOutcomeCounter) countRecords(cmd *statev1.CountRecords) machine.Result {
 	s := oc.shard
 	if s.machine.Level < feature.Accounts { // the sending node has reached this feature level, and the shard's leader soon will
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.Accounts)
@@ -325,7 +325,7 @@ func (oc *requestOutcomeCounter) countRecords(cmd *statev1.CountRecords) Result 
 		at := min(cmp.Or(c.GetTime(), s.machine.Now), s.machine.Now)
 		var example *statev1.ReportRecord
 		if c.GetInstance() != "" {
-			example = &statev1.ReportRecord{Time: at, Step: StepRef{Key: Key{Namespace: c.GetNamespace(), ID: c.GetInstance()}}.Proto()}
+			example = &statev1.ReportRecord{Time: at, Step: machine.StepRef{Key: machine.Key{Namespace: c.GetNamespace(), ID: c.GetInstance()}}.Proto()}
 		}
 		outcome := ledger.Outcome(c.GetOutcome())
 		key := ledger.OutcomeKey(c.GetNamespace(), c.GetSpec(), c.GetReporter(), outcome)
@@ -335,14 +335,14 @@ func (oc *requestOutcomeCounter) countRecords(cmd *statev1.CountRecords) Result 
 			s.judge.Ledger.RecordUnattributed(key, at)
 		}
 	}
-	return Result{}
+	return machine.Result{}
 }
 
 // heldEntries counts the held steps of a namespace, which have no outcome yet, and returns the counts in the form of ledger entries. It
 // reads no instance, so a step counts for the specification that it names, or else for any.
 func (oc *requestOutcomeCounter) heldEntries(namespace string) []*ledger.Entry {
 	counts := map[requestOutcomeKey]uint64{}
-	oc.shard.held.Ascend(&heldSteps{key: Key{Namespace: namespace}}, func(h *heldSteps) bool {
+	oc.shard.held.Ascend(&heldSteps{key: machine.Key{Namespace: namespace}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace {
 			return false
 		}

@@ -11,6 +11,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
@@ -141,7 +143,7 @@ func TestPruningWaitsForADeadlineAndDeletionEndsIt(t *testing.T) {
 	w := newTills(t, byName+"prune_timeout: 1m\nprunable_states: all\n"+withRules(lockSoon))
 	w.begin("pruned", "put")
 	w.begin("deleted", "put")
-	w.Do(deleteCommand(Key{Namespace: "default", ID: "deleted"}, &statev1.DeleteInstance{RequestId: machinetest.RequestID(w.Now, 1)}))
+	w.Do(deleteCommand(machine.Key{Namespace: "default", ID: "deleted"}, &statev1.DeleteInstance{RequestId: machinetest.RequestID(w.Now, 1)}))
 	w.wait(5 * time.Minute)
 	w.want("at the deadline", []any{w.news(), w.view("pruned") != nil}, "[[] true]")
 	w.wait(1)
@@ -162,7 +164,7 @@ func TestReplayedInstanceTimesOutByBothClocks(t *testing.T) {
 		{time.Hour, time.Hour, "[[TIMEOUT 2 ] [] true [] true]"},
 	} {
 		w := newTills(t, byName+"transition_timeout: 5m\n")
-		w.Do(initCommand(Key{Namespace: "default", ID: "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, EventClock: true}))
+		w.Do(initCommand(machine.Key{Namespace: "default", ID: "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, EventClock: true}))
 		put := func(at, quiet time.Duration) []string {
 			cmd := w.command("a", "put")
 			cmd.GetStep().EventTime, cmd.GetStep().QuietUntil = past.Add(at).UnixNano(), past.Add(quiet).UnixNano()
@@ -256,7 +258,7 @@ func TestErasureReachesFailedKeysAndPreviousValues(t *testing.T) {
 	for name, erase := range map[string]func(*tills){
 		"by its identifier": func(w *tills) { w.Do(machinetest.EraseCommand(1, "a")) },
 		"after its end": func(w *tills) {
-			w.Do(deleteCommand(Key{Namespace: "default", ID: "a"}, &statev1.DeleteInstance{}))
+			w.Do(deleteCommand(machine.Key{Namespace: "default", ID: "a"}, &statev1.DeleteInstance{}))
 			w.Do(machinetest.EraseEndedCommand(1, "default"))
 		},
 	} {
@@ -264,7 +266,7 @@ func TestErasureReachesFailedKeysAndPreviousValues(t *testing.T) {
 			w := newTills(t, byName+"history_limit: 1\n"+withRules(allTaken, allEmpty, same))
 			w.begin("other", "put 1 public", "lock")
 			w.begin("a", "put 1 secret", "lock", "unlock")
-			if recall := w.s.loadRecord(Key{Namespace: "default", ID: "a"}).Live.Rules.GetRecall(); !strings.Contains(recall.String(), "secret") {
+			if recall := w.s.loadRecord(machine.Key{Namespace: "default", ID: "a"}).Live.Rules.GetRecall(); !strings.Contains(recall.String(), "secret") {
 				t.Fatal("the rules do not recall the value")
 			}
 			w.want("before", w.quotes("secret"), "[RULE_BROKEN RULE_BROKEN]")
@@ -318,7 +320,7 @@ func TestADryRunKnowsOfAStepThatCouldNotTakeItsPlace(t *testing.T) {
 
 func TestARestoreKeepsPreviousValuesAndKeys(t *testing.T) {
 	const opened, asked = "begin; open data=b:10 t=2s; ", "begin; ask data=r:ann t=2s; "
-	playRentals(t, FeatureLevel, []rentalCase{
+	playRentals(t, feature.Newest, []rentalCase{
 		{name: "a right balance", file: "purse", script: opened + "move; put data=n:1,b:11"},
 		{name: "a wrong balance", file: "purse", script: opened + "move; put data=n:1,b:99", want: "adds"},
 		{name: "a lost step may explain it", file: "purse", script: opened + "restore; put data=n:1,b:99", want: "(lacks) (excused)"},

@@ -11,11 +11,13 @@ import (
 
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/provenance"
+	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -28,7 +30,7 @@ type (
 )
 
 // describe returns everything in a result as text.
-func describe(r Result) string {
+func describe(r machine.Result) string {
 	if r.Err != nil {
 		return machinetest.Describe(r)
 	}
@@ -82,7 +84,7 @@ func heldText(h *HeldView) string {
 	return fmt.Sprintf("held for %s from +%s until +%s", strings.Join(h.WaitsFor, ","), h.Time.Sub(base), h.Until.Sub(base))
 }
 
-func tookText(refs []StepRef) string {
+func tookText(refs []machine.StepRef) string {
 	line := ""
 	for _, ref := range refs {
 		line += ", took " + refText(ref)
@@ -90,7 +92,7 @@ func tookText(refs []StepRef) string {
 	return line
 }
 
-func refText(r StepRef) string { return fmt.Sprintf("%s#%d/%d", r.ID, r.Incarnation, r.Seq) }
+func refText(r machine.StepRef) string { return fmt.Sprintf("%s#%d/%d", r.ID, r.Incarnation, r.Seq) }
 
 func verdictText(v typesv1.Verdict) string {
 	return strings.ToLower(strings.TrimPrefix(v.String(), "VERDICT_"))
@@ -168,7 +170,7 @@ func shardLine(a args) *statev1.Command {
 			RequestId: a.ID(), ExpectedSeq: a.Number("seq"), Incarnation: a.Number("inc"), EventTime: int64(a.Number("event")), After: a.After(),
 		})
 	case "end":
-		return Due{Ref: StepRef{Key: a.Key(1)}, Held: true}.Command()
+		return Due{Ref: machine.StepRef{Key: a.Key(1)}, Held: true}.Command()
 	case "mock":
 		spec := a.Spec(2)
 		return mockCommand(a.Key(1), &statev1.MockInstance{Spec: spec.Name, SpecVersion: spec.Version, State: a.Word(3), RequestId: a.ID()})
@@ -204,10 +206,10 @@ func readModel(a args) *statev1.ModelContent {
 }
 
 // readRef reads id#incarnation/seq.
-func readRef(a args, i int) StepRef {
+func readRef(a args, i int) machine.StepRef {
 	id, rest, _ := strings.Cut(a.Word(i), "#")
 	incarnation, seq, _ := strings.Cut(rest, "/")
-	return StepRef{Key: Key{Namespace: "default", ID: id}, Incarnation: a.Parse(incarnation), Seq: a.Parse(seq)}
+	return machine.StepRef{Key: machine.Key{Namespace: "default", ID: id}, Incarnation: a.Parse(incarnation), Seq: a.Parse(seq)}
 }
 
 func readJudgement(a args) *typesv1.Judgement {
@@ -258,13 +260,13 @@ func askShard(a args, m *Shard) {
 			s.Printf("%s", e)
 		}
 	case "lost":
-		for _, r := range m.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_LOST_STEP}}, 100).Reports {
-			s.Printf("%s: %s", refText(StepRefOf(r.GetStep())), transitionsText([]model.Transition{machine.TransitionOf(r.GetTransition())}))
+		for _, r := range m.Reports(0, reports.Filter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_LOST_STEP}}, 100).Reports {
+			s.Printf("%s: %s", refText(machine.StepRefOf(r.GetStep())), transitionsText([]model.Transition{machine.TransitionOf(r.GetTransition())}))
 		}
 	case "runs":
-		for _, r := range m.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION}}, 100).Reports {
-			s.Printf("%s in %s: %s rejected=%t%s", refText(StepRefOf(r.GetStep())), r.GetState(), transitionsText([]model.Transition{machine.TransitionOf(r.GetTransition())}), r.GetRejected(),
-				violationText(m.RunViolation(SpecKeyOf(r.GetSpec()), r.GetRunViolation())))
+		for _, r := range m.Reports(0, reports.Filter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION}}, 100).Reports {
+			s.Printf("%s in %s: %s rejected=%t%s", refText(machine.StepRefOf(r.GetStep())), r.GetState(), transitionsText([]model.Transition{machine.TransitionOf(r.GetTransition())}), r.GetRejected(),
+				violationText(m.RunViolation(machine.SpecKeyOf(r.GetSpec()), r.GetRunViolation())))
 		}
 	case "specs":
 		for _, p := range m.Specs() {
@@ -274,7 +276,7 @@ func askShard(a args, m *Shard) {
 		e, found := m.Evidence(a.Spec(1), a.Number("model"), a.Number("pending"))
 		s.Printf("found=%t, model %s, pending %s", found, transitionsText(e.Model), transitionsText(e.Pending))
 	case "cases":
-		for _, c := range m.Cases(StepRef{}, 100) {
+		for _, c := range m.Cases(machine.StepRef{}, 100) {
 			s.Printf("%s: %s by %s, model %d, pending %d", refText(c.Ref), transitionsText([]model.Transition{c.Transition}), machinetest.SpecText(c.Spec), c.ModelVersion, c.PendingVersion)
 		}
 	case "deviations":
@@ -289,7 +291,7 @@ func askShard(a args, m *Shard) {
 		for _, item := range m.Outbox(100) {
 			kind := "learned"
 			if d := item.GetDeviation(); d != nil {
-				kind = verdictText(d.GetVerdict()) + " first " + refText(StepRefOf(d.GetFirst()))
+				kind = verdictText(d.GetVerdict()) + " first " + refText(machine.StepRefOf(d.GetFirst()))
 			}
 			s.Printf("%d: %s %s", item.GetId(), transitionsText([]model.Transition{machine.TransitionOf(item.GetTransition())}), kind)
 		}
@@ -297,7 +299,7 @@ func askShard(a args, m *Shard) {
 		s.Printf("unsent=%t", m.Unsent(a.Spec(1)))
 	case "answer":
 		if res, found := m.Answer(readRef(a, 1)); found {
-			s.Printf("%s", describe(Result{Value: res}))
+			s.Printf("%s", describe(machine.Result{Value: res}))
 		} else {
 			s.Printf("no answer")
 		}
@@ -396,10 +398,10 @@ func TestObservationScenarios(t *testing.T) {
 
 // installFile returns the command that installs a specification of testdata/observe.
 func installFile(t testing.TB, name string) *statev1.Command {
-	return installFileAs(t, name, SpecKey{Namespace: "default", Name: name, Version: 1})
+	return installFileAs(t, name, machine.SpecKey{Namespace: "default", Name: name, Version: 1})
 }
 
-func installFileAs(t testing.TB, name string, key SpecKey) *statev1.Command {
+func installFileAs(t testing.TB, name string, key machine.SpecKey) *statev1.Command {
 	text, err := os.ReadFile("testdata/observe/" + name + ".yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -490,8 +492,8 @@ func askObserver(a args, m *Shard) {
 		for _, d := range due {
 			s.Entry([]*statev1.Command{d.Command()})
 		}
-		for _, r := range m.Reports(seen, ReportFilter{}, 100).Reports {
-			s.Printf("  %s of %s", strings.TrimSpace(lowerName(r.GetKind(), "REPORT_KIND_")+" "+r.GetFinding().GetRule()), refText(StepRefOf(r.GetStep())))
+		for _, r := range m.Reports(seen, reports.Filter{}, 100).Reports {
+			s.Printf("  %s of %s", strings.TrimSpace(lowerName(r.GetKind(), "REPORT_KIND_")+" "+r.GetFinding().GetRule()), refText(machine.StepRefOf(r.GetStep())))
 		}
 	case "history":
 		v, found := m.Instance(a.Key(1))
@@ -519,7 +521,7 @@ func lowerName(v interface{ String() string }, prefix string) string {
 }
 
 // observedText describes what only observations and rules add to a step.
-func observedText(effect typesv1.Effect, kind typesv1.StepKind, o Outcome, judgement *typesv1.Judgement) (text string) {
+func observedText(effect typesv1.Effect, kind typesv1.StepKind, o judge.Outcome, judgement *typesv1.Judgement) (text string) {
 	if effect != 0 {
 		text += ", " + lowerName(effect, "EFFECT_")
 	}
@@ -616,7 +618,7 @@ func askOrder(a args, m *Shard) {
 }
 
 // tellStory prints the steps of an instance in the order in which they happened.
-func tellStory(s *scenario, m *Shard, key Key) {
+func tellStory(s *scenario, m *Shard, key machine.Key) {
 	v, _ := m.Instance(key)
 	s.Printf("%s: %s, %s, overdue=%t, order unknown=%t", key.ID, v.State, v.Conformance, v.Overdue(), v.OrderUnknown)
 	for _, seq := range v.InOrder() {
@@ -638,7 +640,7 @@ func tellStory(s *scenario, m *Shard, key Key) {
 }
 
 // tellFindings prints the findings of rules that stand, each after the number of its step.
-func tellFindings(s *scenario, m *Shard, key Key) {
+func tellFindings(s *scenario, m *Shard, key machine.Key) {
 	v, _ := m.Instance(key)
 	var list []string
 	for seq := v.FirstKept; seq <= v.Seq; seq++ {
@@ -660,7 +662,7 @@ func tellFindings(s *scenario, m *Shard, key Key) {
 }
 
 // tellCounts prints what stands after all withdrawals.
-func tellCounts(s *scenario, m *Shard, key SpecKey) {
+func tellCounts(s *scenario, m *Shard, key machine.SpecKey) {
 	var tallies []string
 	for _, t := range m.Tallies(key, false, s.Now) {
 		tallies = append(tallies, fmt.Sprintf("%s %d", t.GetTransition().GetAction(), t.GetCount()))

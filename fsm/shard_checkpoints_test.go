@@ -19,8 +19,10 @@ import (
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/storage/snapshot"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -125,7 +127,7 @@ func (c *cachedCopies) shards() (list []*Shard) {
 }
 
 // apply applies an entry, and then perhaps takes a checkpoint, fails to, or crashes.
-func (c *cachedCopies) apply(index uint64, data []byte, want []Result, wantHash [sha256.Size]byte) {
+func (c *cachedCopies) apply(index uint64, data []byte, want []machine.Result, wantHash [sha256.Size]byte) {
 	for _, one := range c.copies {
 		got, err := one.Apply(index, data)
 		if err != nil {
@@ -156,15 +158,15 @@ func storedOrders(t *testing.T, n int) (*log, *Shard, *faultyStore) {
 	l.Do(installCommand(orderKey, machinetest.Inline(t, content(def, model.Init("new"), payStep)), sealed, 1))
 	for i := range n {
 		l.Now = l.Now.Add(time.Second)
-		l.Do(initCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+		l.Do(initCommand(machine.Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 	}
-	l.Do(deleteCommand(Key{Namespace: "default", ID: "gone"}, &statev1.DeleteInstance{RequestId: "delete"}))
+	l.Do(deleteCommand(machine.Key{Namespace: "default", ID: "gone"}, &statev1.DeleteInstance{RequestId: "delete"}))
 	mustCheckpoint(t, s)
 	return l, s, store
 }
 
 func TestAFailedReadNeverMeansAbsent(t *testing.T) {
-	key := Key{Namespace: "default", ID: "k0"}
+	key := machine.Key{Namespace: "default", ID: "k0"}
 	for name, read := range map[string]func(*log, *Shard){
 		"init": func(l *log, s *Shard) {
 			if res, err := s.Apply(l.Index+1, machinetest.Encode(t, l.Now, initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))); err == nil {
@@ -172,7 +174,7 @@ func TestAFailedReadNeverMeansAbsent(t *testing.T) {
 			}
 		},
 		"instance":  func(_ *log, s *Shard) { s.Instance(key) },
-		"answer":    func(_ *log, s *Shard) { s.Answer(StepRef{Key: key}) },
+		"answer":    func(_ *log, s *Shard) { s.Answer(machine.StepRef{Key: key}) },
 		"list":      func(_ *log, s *Shard) { s.List("default", "", "", "", 10) },
 		"latest":    func(_ *log, s *Shard) { s.Latest("default", "", "", Only{}, Place{}, 10) },
 		"deadlines": func(l *log, s *Shard) { s.Due(l.Now.Add(100*time.Hour), 10) },
@@ -202,7 +204,7 @@ func TestARestoreKeepsTheOldStateUntilItIsComplete(t *testing.T) {
 	_, s, _ := storedOrders(t, 2)
 	data, before, pinned := machinetest.Dump(t, from), machinetest.Dump(t, s), s.Snapshot()
 	defer pinned.Release()
-	if err := s.Restore(bytes.NewReader(data[:len(data)-1])); !errors.Is(err, ErrSnapshot) || !bytes.Equal(machinetest.Dump(t, s), before) {
+	if err := s.Restore(bytes.NewReader(data[:len(data)-1])); !errors.Is(err, snapshot.ErrDamaged) || !bytes.Equal(machinetest.Dump(t, s), before) {
 		t.Fatalf("a snapshot that was cut off: %v", err)
 	}
 	if err := s.Restore(bytes.NewReader(data)); err != nil || s.Checkpointed() != from.Applied() || !bytes.Equal(machinetest.Dump(t, mustOpen(t, s.Store(), 0)), data) {
@@ -217,9 +219,9 @@ func TestARestoreKeepsTheOldStateUntilItIsComplete(t *testing.T) {
 // The work for a list, the timers, the counts and a restart does not grow with the instances, and none of them fills the cache.
 func TestIndexesSpareReads(t *testing.T) {
 	l, s, store := storedOrders(t, 400)
-	l.Do(stepCommand(Key{Namespace: "default", ID: "k77"}, "pay", "paid", &statev1.Step{}))
-	l.Do(stepCommand(Key{Namespace: "default", ID: "k88"}, "steal", "lost", &statev1.Step{}))
-	for _, c := range s.Cases(StepRef{}, 1) {
+	l.Do(stepCommand(machine.Key{Namespace: "default", ID: "k77"}, "pay", "paid", &statev1.Step{}))
+	l.Do(stepCommand(machine.Key{Namespace: "default", ID: "k88"}, "steal", "lost", &statev1.Step{}))
+	for _, c := range s.Cases(machine.StepRef{}, 1) {
 		l.Do(verdictCommand(c.Ref, judgementOf(c, not)))
 	}
 	mustCheckpoint(t, s)
@@ -245,7 +247,7 @@ func TestIndexesSpareReads(t *testing.T) {
 // among the changed ones.
 func TestASearchSeesWhatACheckpointWritesMeanwhile(t *testing.T) {
 	l, s, store := storedOrders(t, 2)
-	l.Do(initCommand(Key{Namespace: "default", ID: "new"}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.Do(initCommand(machine.Key{Namespace: "default", ID: "new"}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 	store.afterScan = func() { mustCheckpoint(t, s) }
 	if list, _, more := s.List("default", "", "", "", 10); len(list) != 3 || more || store.afterScan != nil {
 		t.Errorf("found %d instances", len(list))
@@ -264,7 +266,7 @@ func TestConcurrentCheckpointsAndReads(t *testing.T) {
 	withDeadlines(def, 2)
 	l.Do(installCommand(orderKey, machinetest.Inline(t, content(def)), learning, 1))
 	for i := range instances {
-		l.Do(initCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+		l.Do(initCommand(machine.Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 	}
 	found := func(list []Candidate, _ any, _ bool) int { return len(list) }
 	var readers sync.WaitGroup
@@ -294,7 +296,7 @@ func TestConcurrentCheckpointsAndReads(t *testing.T) {
 	}
 	for i := range 150 {
 		l.Now = l.Now.Add(time.Millisecond)
-		l.Do(stepCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i*7%instances)}, "go", machinetest.Numbered("state-", i%4), &statev1.Step{}))
+		l.Do(stepCommand(machine.Key{Namespace: "default", ID: machinetest.Numbered("k", i*7%instances)}, "go", machinetest.Numbered("state-", i%4), &statev1.Step{}))
 		runtime.Gosched()
 	}
 	done.Store(true)
@@ -308,7 +310,7 @@ func TestOpenRecordsWithManyDeviationsFitTheCache(t *testing.T) {
 	for _, id := range []string{"c", "d", "e"} {
 		w.begin(id)
 		for n := range 30 {
-			w.Do(stepCommand(Key{Namespace: "default", ID: id}, machinetest.Numbered("wrong-", n), "open", &statev1.Step{}))
+			w.Do(stepCommand(machine.Key{Namespace: "default", ID: id}, machinetest.Numbered("wrong-", n), "open", &statev1.Step{}))
 		}
 	}
 	mustCheckpoint(t, w.s)
@@ -367,7 +369,7 @@ func (c *StoredCopy) open(store *faultyStore) (err error) {
 }
 
 // Apply logs an entry, and applies it.
-func (c *StoredCopy) Apply(index uint64, data []byte) ([]Result, error) {
+func (c *StoredCopy) Apply(index uint64, data []byte) ([]machine.Result, error) {
 	c.log = append(c.log, loggedEntry{index, data})
 	return c.Shard.Apply(index, data)
 }
@@ -438,7 +440,7 @@ func storedSegments(s *Shard) (keys []string, err error) {
 // checkSegments checks after a checkpoint that the store has exactly the pieces of its heads.
 func checkSegments(s *Shard) error {
 	var want []string
-	scanned := s.records.ScanRecords(s.Store(), []byte{recordstore.RecordKind}, []byte{recordstore.RecordKind + 1}, func(key Key, value []byte) bool {
+	scanned := s.records.ScanRecords(s.Store(), []byte{recordstore.RecordKind}, []byte{recordstore.RecordKind + 1}, func(key machine.Key, value []byte) bool {
 		r := s.records.RecordOf(&recordstore.CacheEntry{Key: key, Packed: recordstore.StoredRecordOf(value).Packed})
 		for list, e := range recordstore.ExtentsOf(r) {
 			for number := e.First(); number < e.End; number++ {

@@ -20,7 +20,7 @@ import (
 // leader get these from Shard.Due, and propose a command for each (Due.Command).
 type Due struct {
 	// Ref is the last step of the instance whose deadline has passed.
-	Ref StepRef
+	Ref machine.StepRef
 	// Prune is set when the instance must be pruned. Held is set when the hold of a step of the identifier has ended; there may be no
 	// instance then, and Ref has only the key. If neither is set, a timeout or a missed deadline of a rule must be reported.
 	Prune, Held bool
@@ -62,7 +62,7 @@ func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 // DueBehind lists up to limit passed deadlines for the timers of a leader, or else returns the next one, as Due does. But it leaves out
 // those that a step on its way may still meet: the deadlines after the watermarks in h, and all deadlines of a version whose steps are
 // arriving long after they happened, as when a sender catches up after an outage.
-func (s *Shard) DueBehind(now time.Time, limit int, h Horizon) (due []Due, next time.Time) {
+func (s *Shard) DueBehind(now time.Time, limit int, h machine.Horizon) (due []Due, next time.Time) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.listDue(now, limit, s.judge.Backlogs.WrapHorizon(h, now.UnixNano()), judge.DeadlineKinds)
@@ -70,7 +70,7 @@ func (s *Shard) DueBehind(now time.Time, limit int, h Horizon) (due []Due, next 
 
 // DueWithoutPrunes lists ended holds, timeouts and missed deadlines for the timers of a leader, but no instances to prune, so that prunes
 // can wait and come in batches. Like DueBehind, it leaves out the deadlines that a step on its way may still meet.
-func (s *Shard) DueWithoutPrunes(now time.Time, limit int, h Horizon) (due []Due, next time.Time) {
+func (s *Shard) DueWithoutPrunes(now time.Time, limit int, h machine.Horizon) (due []Due, next time.Time) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.listDue(now, limit, s.judge.Backlogs.WrapHorizon(h, now.UnixNano()), judge.PruneDeadline)
@@ -78,7 +78,7 @@ func (s *Shard) DueWithoutPrunes(now time.Time, limit int, h Horizon) (due []Due
 
 // Unreported reports whether the leader's timers have yet to act on something that may become a finding: a deadline or a timeout lies
 // before both now and its specification's watermark in h, or held steps have waited long enough for the sources.
-func (s *Shard) Unreported(now time.Time, h Horizon) bool {
+func (s *Shard) Unreported(now time.Time, h machine.Horizon) bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	d := &deadlineSearch{
@@ -97,7 +97,7 @@ func (s *Shard) Unreported(now time.Time, h Horizon) bool {
 
 // listDue lists up to limit ended holds and passed deadlines, or else returns the next deadline. It leaves out the kinds of deadline from
 // kindLimit on, and the deadlines after the watermarks in h, which may be nil. The caller holds the shard's lock.
-func (s *Shard) listDue(now time.Time, limit int, h Horizon, kindLimit judge.DeadlineKind) (due []Due, next time.Time) {
+func (s *Shard) listDue(now time.Time, limit int, h machine.Horizon, kindLimit judge.DeadlineKind) (due []Due, next time.Time) {
 	if s.restore.inProgress() {
 		return nil, time.Time{}
 	}
@@ -113,7 +113,7 @@ func (s *Shard) listDue(now time.Time, limit int, h Horizon, kindLimit judge.Dea
 			nextLook = at + int64(minSourceHold) // a backlog has thousands of such steps, and each look passes over them all
 			return true
 		}
-		due = append(due, Due{Ref: StepRef{Key: e.key}, Held: true, At: time.Unix(0, e.at)})
+		due = append(due, Due{Ref: machine.StepRef{Key: e.key}, Held: true, At: time.Unix(0, e.at)})
 		return true
 	})
 	if len(due) != limit {
@@ -174,7 +174,7 @@ type deadlineSearch struct {
 	records *recordstore.RecordCache
 	now     int64
 	// horizon gives the watermark of each specification. A later deadline has not passed, even if it is before now.
-	horizon Horizon
+	horizon machine.Horizon
 	// passed collects the deadlines that have passed. If they are too many, it keeps the first by kind, version, state and time.
 	passed recordstore.FirstNCollector[instanceDeadline]
 	// soonest is the earliest deadline that is still to come. It is exact only if the search finds no deadline that has passed.
@@ -199,7 +199,7 @@ func (d *deadlineSearch) run(kindLimit judge.DeadlineKind) (err error) {
 			}
 			if at := d.judge.DeadlineFromIndex(version, kind, from); in.Flags.Has(recordstore.FlagOfDeadline(kind)) && d.matters(at) &&
 				d.judge.DeadlineApplies(version, kind, in.State) {
-				d.add(instanceDeadline{kind, in.Spec, in.State, at, StepRef{Key: c.Key, Incarnation: in.Incarnation, Seq: in.Seq}})
+				d.add(instanceDeadline{kind, in.Spec, in.State, at, machine.StepRef{Key: c.Key, Incarnation: in.Incarnation, Seq: in.Seq}})
 			}
 		}
 	}
@@ -235,12 +235,12 @@ func (d *deadlineSearch) readBucket(bucket *recordstore.IndexBucket, kind judge.
 	}
 	first, found := int64(machine.NoDeadline), 0
 	err := d.records.ScanIndex(d.records.Store, index, floor.Load(), machine.NoDeadline, false, func(entry *recordstore.IndexEntry) bool {
-		key, state := Key{Namespace: bucket.Spec.Namespace, ID: entry.ID}, cmp.Or(entry.State, bucket.State)
+		key, state := machine.Key{Namespace: bucket.Spec.Namespace, ID: entry.ID}, cmp.Or(entry.State, bucket.State)
 		if d.records.Overrides(key) || catchAll && !d.judge.DeadlineApplies(version, kind, state) {
 			return true
 		}
 		at := d.judge.DeadlineFromIndex(version, kind, entry.At)
-		d.add(instanceDeadline{kind, bucket.Spec, state, at, StepRef{Key: key, Incarnation: entry.Incarnation, Seq: entry.Seq}})
+		d.add(instanceDeadline{kind, bucket.Spec, state, at, machine.StepRef{Key: key, Incarnation: entry.Incarnation, Seq: entry.Seq}})
 		first, found = min(first, entry.At), found+1
 		return at < d.passedBefore(bucket.Spec) && found < d.passed.Limit
 	})
@@ -273,7 +273,9 @@ func (d *deadlineSearch) matters(at int64) bool {
 }
 
 // passedBefore returns the time before which the deadlines of a version have passed: now, or its watermark if that is earlier.
-func (d *deadlineSearch) passedBefore(key SpecKey) int64 { return min(d.now, d.horizon.Of(key)) }
+func (d *deadlineSearch) passedBefore(key machine.SpecKey) int64 {
+	return min(d.now, d.horizon.Of(key))
+}
 
 // horizonRetryInterval is how soon the timers search again if a deadline is in the past, but the watermark has not reached it yet.
 const horizonRetryInterval = int64(250 * time.Millisecond)
@@ -282,11 +284,11 @@ const horizonRetryInterval = int64(250 * time.Millisecond)
 // at which the instance is still too young to be pruned. The deadline has passed only after that instant.
 type instanceDeadline struct {
 	kind judge.DeadlineKind
-	spec SpecKey
+	spec machine.SpecKey
 	// state is the state of the instance, by which timeouts and prunes are sorted. It is empty for the deadline of a rule.
 	state string
 	at    int64
-	ref   StepRef
+	ref   machine.StepRef
 }
 
 // compare orders deadlines as Shard.Due lists them: by kind, version, state, time and instance.
@@ -297,7 +299,7 @@ func (d instanceDeadline) compare(o instanceDeadline) int {
 // TimeoutResult is the result of the command FireTimeout, which reports the passed timeout and deadlines of the instance whose last step is
 // Ref.
 type TimeoutResult struct {
-	Ref StepRef
+	Ref machine.StepRef
 	// Fired is set if a timeout or a missed deadline was reported. It is false if another step came, the deadline has not passed, the state
 	// is terminal, or the timeout was reported before.
 	Fired bool
@@ -308,8 +310,8 @@ type TimeoutResult struct {
 // earlier search for an order has left faults undecided, and no step has come for a while, it searches again.
 //
 // All inputs of the decision are replicated: the time of the log entry, the last step, and the model at this index.
-func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
-	res := &TimeoutResult{Ref: StepRefOf(c.GetStep())}
+func (s *Shard) applyFire(c *statev1.FireTimeout) machine.Result {
+	res := &TimeoutResult{Ref: machine.StepRefOf(c.GetStep())}
 	if rec := s.loadIfLastStep(res.Ref); rec != nil {
 		res.Fired = s.fireDeadlines(rec, cmp.Or(c.GetUntil(), s.machine.Now))
 		if res.Fired {
@@ -323,7 +325,7 @@ func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
 			s.storeRecord(rec)
 		}
 	}
-	return Result{Value: res}
+	return machine.Result{Value: res}
 }
 
 // fireDeadlines reports the deadlines and the timeout of an instance that lie before both the parameter until and the time of the log
@@ -338,23 +340,23 @@ func (s *Shard) fireDeadlines(rec *judge.InstanceRecord, until int64) (fired boo
 
 // PruneResult is the result of the command PruneInstance, which removes the instance whose last step is Ref after its retention time.
 type PruneResult struct {
-	Ref StepRef
+	Ref machine.StepRef
 	// Pruned is set if the command removed the instance. It is false if another step came, the retention time has not passed, the instance
 	// must not be pruned in its state, or it was removed before.
 	Pruned bool
 }
 
 // applyPrune removes an instance that has had no step for its retention time. Like a delete, it leaves a tombstone and a report.
-func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
-	ref := StepRefOf(c.GetStep())
+func (s *Shard) applyPrune(c *statev1.PruneInstance) machine.Result {
+	ref := machine.StepRefOf(c.GetStep())
 	res := &PruneResult{Ref: ref}
 	rec := s.loadIfLastStep(ref)
 	if rec == nil {
-		return Result{Value: res}
+		return machine.Result{Value: res}
 	}
 	at, over := s.judge.PastDeadline(judge.PruneDeadline, rec.Live, s.machine.Now)
 	if !over {
-		return Result{Value: res}
+		return machine.Result{Value: res}
 	}
 	res.Pruned = true
 	s.judge.CountInstanceEnd(rec, impact.Pruned)
@@ -369,11 +371,11 @@ func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
 	rec.Live, rec.Lost, rec.DeletedAt = nil, nil, s.machine.Now
 	s.liveCount--
 	s.storeRecord(rec)
-	return Result{Value: res}
+	return machine.Result{Value: res}
 }
 
 // loadIfLastStep returns the record of the instance of ref if that instance is live and ref is still its last step, and nil otherwise.
-func (s *Shard) loadIfLastStep(ref StepRef) *judge.InstanceRecord {
+func (s *Shard) loadIfLastStep(ref machine.StepRef) *judge.InstanceRecord {
 	rec := s.loadRecord(ref.Key)
 	if rec == nil || rec.Live == nil || rec.Live.Incarnation != ref.Incarnation || rec.Live.Seq != ref.Seq {
 		return nil

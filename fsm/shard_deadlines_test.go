@@ -12,10 +12,12 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -55,10 +57,10 @@ func askDue(a args, m *Shard) {
 // eventsOf lists the timeouts and prunes that a shard has reported.
 func eventsOf(m *Shard) []string {
 	var list []string
-	for _, r := range m.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_TIMEOUT, typesv1.ReportKind_REPORT_KIND_PRUNED}}, 1<<20).Reports {
+	for _, r := range m.Reports(0, reports.Filter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_TIMEOUT, typesv1.ReportKind_REPORT_KIND_PRUNED}}, 1<<20).Reports {
 		t := r.GetTransition()
 		list = append(list, fmt.Sprintf("%s %s in %s after %s/%s/%s at +%s, deadline +%s, rejected=%t", strings.ToLower(strings.TrimPrefix(r.GetKind().String(), "REPORT_KIND_")),
-			refText(StepRefOf(r.GetStep())), r.GetState(), t.GetFrom(), t.GetAction(), t.GetTo(), time.Unix(0, r.GetTime()).Sub(base), time.Unix(0, r.GetDeadline()).Sub(base), r.GetRejected()))
+			refText(machine.StepRefOf(r.GetStep())), r.GetState(), t.GetFrom(), t.GetAction(), t.GetTo(), time.Unix(0, r.GetTime()).Sub(base), time.Unix(0, r.GetDeadline()).Sub(base), r.GetRejected()))
 	}
 	return list
 }
@@ -74,7 +76,7 @@ func (r *reference) refDue(now int64) []Due {
 		last := in.steps[len(in.steps)-1]
 		for _, prune := range []bool{false, true} {
 			if at, counts := r.refDeadline(in, prune); counts && now > at {
-				list = append(list, Due{Ref: StepRef{Key: key, Incarnation: in.incarnation, Seq: last.ref.Seq}, Prune: prune, At: time.Unix(0, at)})
+				list = append(list, Due{Ref: machine.StepRef{Key: key, Incarnation: in.incarnation, Seq: last.ref.Seq}, Prune: prune, At: time.Unix(0, at)})
 			}
 		}
 	}
@@ -154,7 +156,7 @@ func (sp *refSpec) ended(state string) bool {
 
 // refLast returns the live instance whose last step is the one that a command names.
 func (r *reference) refLast(step *statev1.StepRef) (*refIdent, *refStep) {
-	ref := StepRefOf(step)
+	ref := machine.StepRefOf(step)
 	id := r.idents[ref.Key]
 	if id == nil || id.live == nil {
 		return nil, nil
@@ -166,8 +168,8 @@ func (r *reference) refLast(step *statev1.StepRef) (*refIdent, *refStep) {
 	return id, last
 }
 
-func (r *reference) checkFire(c *statev1.FireTimeout, res Result) {
-	want := &TimeoutResult{Ref: StepRefOf(c.GetStep())}
+func (r *reference) checkFire(c *statev1.FireTimeout, res machine.Result) {
+	want := &TimeoutResult{Ref: machine.StepRefOf(c.GetStep())}
 	if id, last := r.refLast(c.GetStep()); id != nil {
 		at, counts := r.refDeadline(id.live, false)
 		if want.Fired = counts && r.now > at; want.Fired {
@@ -180,8 +182,8 @@ func (r *reference) checkFire(c *statev1.FireTimeout, res Result) {
 	}
 }
 
-func (r *reference) checkPrune(c *statev1.PruneInstance, res Result) {
-	want := &PruneResult{Ref: StepRefOf(c.GetStep())}
+func (r *reference) checkPrune(c *statev1.PruneInstance, res machine.Result) {
+	want := &PruneResult{Ref: machine.StepRefOf(c.GetStep())}
 	if id, _ := r.refLast(c.GetStep()); id != nil {
 		at, counts := r.refDeadline(id.live, true)
 		if want.Pruned = counts && r.now > at; want.Pruned {
@@ -275,7 +277,7 @@ func TestDueIsBounded(t *testing.T) {
 	d.TransitionTimeout, d.PruneTimeout, d.PrunableStates = durationpb.New(time.Hour), durationpb.New(time.Minute), machinetest.Prunable(typesv1.PrunableStates_KIND_ALL)
 	l.Do(installCommand(orderKey, machinetest.Inline(t, content(d, model.Init("new"), payStep)), sealed, 1))
 	for i := range 10 {
-		l.Do(initCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+		l.Do(initCommand(machine.Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 	}
 	l.Now = l.Now.Add(2 * time.Hour)
 	due, next := s.Due(l.Now, 15)
@@ -370,7 +372,7 @@ func TestMocksHaveNoDeadlines(t *testing.T) {
 	}
 	v, _ := s.Instance(key1)
 	for _, prune := range []bool{false, true} {
-		l.Do(Due{Ref: StepRef{Key: key1, Incarnation: v.Incarnation, Seq: v.Seq}, Prune: prune}.Command())
+		l.Do(Due{Ref: machine.StepRef{Key: key1, Incarnation: v.Incarnation, Seq: v.Seq}, Prune: prune}.Command())
 	}
 	if v, found := s.Instance(key1); !found || v.TimedOut || !v.Deadline.IsZero() || !v.PruneAt.IsZero() || len(eventsOf(s)) != 0 {
 		t.Fatalf("a mock is %+v, found=%t", v, found)
@@ -395,7 +397,7 @@ func BenchmarkDue(b *testing.B) {
 			l.Do(installCommand(orderKey, machinetest.Inline(b, content(d, model.Init("new"), payStep)), sealed, 1))
 			var cmds []*statev1.Command
 			for i := range n {
-				cmds = append(cmds, initCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+				cmds = append(cmds, initCommand(machine.Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 			}
 			for batch := range slices.Chunk(cmds, 1000) {
 				l.Entry(batch...)
@@ -489,7 +491,7 @@ func TestDeadlinesGoByEventTimes(t *testing.T) {
 				if w.reload(); !c.passes {
 					w.Now = w.Now.Add(c.arrives)
 				} else {
-					in := w.s.loadRecord(Key{Namespace: "default", ID: "a"}).Live
+					in := w.s.loadRecord(machine.Key{Namespace: "default", ID: "a"}).Live
 					w.s.judge.Backlogs.Observe(in, in.Seq, w.Now.UnixNano()) // a snapshot does not have that
 					w.lead(c.arrives)
 				}
@@ -509,7 +511,7 @@ func TestDeadlinesPassBehindEveryWatermark(t *testing.T) {
 		w, at := waitingTill(t, limit.text+"prune_timeout: 1m\nprunable_states: all\n", -time.Hour, true)
 		w.mark("orders", time.Time{})
 		w.mark("payments", at.Add(5*time.Minute))
-		next := NewCatalog()
+		next := catalog.New()
 		if err := next.Restore(bytes.NewReader(machinetest.Dump(w, w.c))); err != nil {
 			t.Fatal(err)
 		}
@@ -588,7 +590,7 @@ func TestAReplayedInstanceGoesOnLive(t *testing.T) {
 		}{"a program": {goes: true}, "a source": {time.Hour, true, true}, "the next export": {age: time.Hour}} {
 			w := newTills(t, byName+limit.text)
 			old := w.Now.Add(-c.age)
-			w.Do(initCommand(Key{Namespace: "default", ID: "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, EventClock: true, EventTime: old.UnixNano()}))
+			w.Do(initCommand(machine.Key{Namespace: "default", ID: "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, EventClock: true, EventTime: old.UnixNano()}))
 			last := w.command("a", "lock")
 			last.GetStep().EventTime, last.GetStep().QuietUntil = old.UnixNano(), old.UnixNano()
 			w.Do(last)

@@ -8,12 +8,12 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/fsm/internal/requests"
-	"github.com/spexio/spex/fsm/internal/stage"
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -21,18 +21,18 @@ import (
 // applyErase removes the instances of an erasure, and every mention of them: their held steps, and their identifiers in reports, deviations
 // and the queue of items for the catalog. It spares later incarnations than those that the command names, and a repeated command erases
 // nothing. A step of an erased instance that still awaits its verdict is never judged.
-func (s *Shard) applyErase(c *statev1.Erasure) Result {
+func (s *Shard) applyErase(c *statev1.Erasure) machine.Result {
 	s.machine.LastErasure.Index = s.machine.Index // even a repeated command names the erased identifiers, so it must be cut from the log
 	if c.GetNumber() <= s.machine.LastErasure.Number {
-		return Result{}
+		return machine.Result{}
 	}
 	s.machine.LastErasure.Number = c.GetNumber()
 	eraser, batch := machine.NewEraser(c), &statev1.ErasedRequests{Time: s.machine.Now}
 	var groups []uint64
 	for _, in := range c.GetInstances() {
-		key := Key{Namespace: eraser.Namespace, ID: in.GetId()}
+		key := machine.Key{Namespace: eraser.Namespace, ID: in.GetId()}
 		rec := s.loadRecord(key)
-		if rec != nil && !eraser.Covers(StepRef{Key: key, Incarnation: rec.Incarnation}) {
+		if rec != nil && !eraser.Covers(machine.StepRef{Key: key, Incarnation: rec.Incarnation}) {
 			continue
 		}
 		s.rememberErasedIDs(key, rec)
@@ -61,7 +61,7 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 		}
 	}
 	for _, item := range s.judge.CatalogQueue.Items() {
-		if eraser.Covers(StepRefOf(item.GetDeviation().GetFirst())) {
+		if eraser.Covers(machine.StepRefOf(item.GetDeviation().GetFirst())) {
 			item = proto.CloneOf(item)
 			item.Deviation.First.Key.Id = machine.ErasedID
 			s.judge.CatalogQueue.Set(item)
@@ -79,9 +79,9 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 		s.eraseEnded(eraser.Namespace)
 	}
 	if eraser.Ended || s.machine.Level >= feature.EraseEnded {
-		s.machine.Stage.Expire(s.restore.Ended + int64(stage.UploadExpiry) + 1) // the uploaded parts of a backup contain whole instances
+		s.machine.Stage.Expire(s.restore.Ended + int64(machine.UploadExpiry) + 1) // the uploaded parts of a backup contain whole instances
 	}
-	return Result{}
+	return machine.Result{}
 }
 
 // eraseRecord removes an instance or a tombstone for an erasure, and leaves no tombstone. Its positions in its sources pass into the
@@ -109,7 +109,7 @@ func (s *Shard) extendErasureIfGone(k *statev1.Key) {
 	if s.machine.LastErasure.Number == 0 {
 		return
 	}
-	if s.loadRecord(KeyOf(k)) == nil && s.heldStepsOf(KeyOf(k)) == nil {
+	if s.loadRecord(machine.KeyOf(k)) == nil && s.heldStepsOf(machine.KeyOf(k)) == nil {
 		s.machine.LastErasure.Index = s.machine.Index
 	}
 }
@@ -118,8 +118,8 @@ func (s *Shard) extendErasureIfGone(k *statev1.Key) {
 // steps. Their identifiers stay.
 func (s *Shard) eraseEnded(namespace string) {
 	s.loseOrphanedHeldSteps(namespace)
-	var quoted []StepRef
-	var keys []Key
+	var quoted []machine.StepRef
+	var keys []machine.Key
 	collect := func(r *statev1.ReportRecord) error {
 		if ref := quotedInstanceOf(r); ref.Namespace == namespace && machine.HasValues(r) {
 			quoted, keys = append(quoted, ref), append(keys, ref.Key)
@@ -133,7 +133,7 @@ func (s *Shard) eraseEnded(namespace string) {
 	// A split leaves the reports with the parent shard, which cannot know whether the instances of the child shard exist. Those instances
 	// count as ended.
 	live := s.records.Incarnations(keys)
-	ended := func(ref StepRef) bool { return ref.Incarnation == 0 || ref.Incarnation != live[ref.Key] }
+	ended := func(ref machine.StepRef) bool { return ref.Incarnation == 0 || ref.Incarnation != live[ref.Key] }
 	ids := map[string]bool{}
 	for _, ref := range quoted {
 		ids[ref.ID] = ids[ref.ID] || ended(ref)
@@ -150,8 +150,8 @@ func (s *Shard) eraseEnded(namespace string) {
 
 // quotedInstanceOf returns the instance whose data or metadata a report quotes. The incarnation is 0, for unknown, if the report is of a
 // held step that was lost because its instance was gone: such a report names the next instance of the identifier, if any.
-func quotedInstanceOf(r *statev1.ReportRecord) StepRef {
-	ref := StepRefOf(r.GetStep())
+func quotedInstanceOf(r *statev1.ReportRecord) machine.StepRef {
+	ref := machine.StepRefOf(r.GetStep())
 	if r.GetLost().GetReason() == typesv1.LossReason_LOSS_REASON_INSTANCE_GONE {
 		ref.Incarnation = 0
 	}
@@ -212,18 +212,18 @@ func (b *erasedInitRequestIDs) add(batch *statev1.ErasedRequests) {
 
 // mayHaveErased reports whether one of the remembered erasures may have removed an identifier. An erasure keeps only the groups, of 4,096,
 // into which its identifiers hash. One from before feature.AllHoles lacks even those, and so may have removed any identifier.
-func (b *erasedInitRequestIDs) mayHaveErased(key Key) bool {
+func (b *erasedInitRequestIDs) mayHaveErased(key machine.Key) bool {
 	return b.hashes[groupsSentinel] < len(b.batches) || b.hashes[groupHash(key)] > 0
 }
 
 // refuseErased returns an error for the retry of a request that began an erased instance, and nil for any other request. The log entry of
 // such a retry has the instance's metadata, so refuseErased adds it to the entries that the erasure must have cut from the log.
-func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
-	if len(s.erasedInitRequests.hashes) == 0 || s.erasedInitRequests.hashes[beginHash(KeyOf(k), requestID)] == 0 {
+func (s *Shard) refuseErased(k *statev1.Key, requestID string) *refusal.Error {
+	if len(s.erasedInitRequests.hashes) == 0 || s.erasedInitRequests.hashes[beginHash(machine.KeyOf(k), requestID)] == 0 {
 		return nil
 	}
 	s.machine.LastErasure.Index = s.machine.Index
-	err := Errorf(typesv1.Reason_REASON_OUTCOME_UNKNOWN,
+	err := refusal.Errorf(typesv1.Reason_REASON_OUTCOME_UNKNOWN,
 		"this request began an instance that was erased since, and is not applied again: to begin a new instance, use a new request id")
 	err.NotApplied = false
 	return err
@@ -263,7 +263,7 @@ func beginHashesOf(r *judge.InstanceRecord) (hashes []uint64) {
 }
 
 // beginHash hashes the id of a request that began an instance, with its identifier. After an erasure, the hash alone recognises a retry.
-func beginHash(key Key, requestID string) uint64 {
+func beginHash(key machine.Key, requestID string) uint64 {
 	return requests.HashOf(requests.Init, key.Namespace, key.ID, requestID)
 }
 
@@ -273,6 +273,6 @@ const groupsSentinel = 1
 
 // groupHash returns a hash of an identifier's namespace and of its group, one of the 4,096 into which identifiers hash. It lets the shard
 // tell which identifiers may have been erased, without revealing any.
-func groupHash(key Key) uint64 {
+func groupHash(key machine.Key) uint64 {
 	return requests.HashOf(requests.Delete, key.Namespace, strconv.Itoa(int(groupOf(key))))
 }

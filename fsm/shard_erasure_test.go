@@ -9,8 +9,11 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/storage/settings"
+	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -18,7 +21,7 @@ import (
 
 func TestShardErasesEveryMention(t *testing.T) {
 	l, s := newOrders(t, sealed, payStep)
-	key := func(id string) Key { return Key{Namespace: "default", ID: id} }
+	key := func(id string) machine.Key { return machine.Key{Namespace: "default", ID: id} }
 	ids := []string{"zelda-live", "zelda-deleted", "zelda-lost", "zelda-held"}
 	for _, id := range []string{ids[0], ids[1], "other"} {
 		l.Do(initCommand(key(id), &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id + "/begin", Meta: map[string]string{"who": id}}))
@@ -28,7 +31,7 @@ func TestShardErasesEveryMention(t *testing.T) {
 		l.Now = l.Now.Add(time.Hour)
 		l.Do(&statev1.Command{Kind: &statev1.Command_EndHold{EndHold: &statev1.EndHold{Key: key(id).Proto()}}})
 	}
-	for _, c := range s.Cases(StepRef{}, 100) {
+	for _, c := range s.Cases(machine.StepRef{}, 100) {
 		l.Do(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: not, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
 	}
 	awaits := l.Do(stepCommand(key(ids[0]), "fall", "down", &statev1.Step{})).(*StepResult).Ref
@@ -47,7 +50,7 @@ func TestShardErasesEveryMention(t *testing.T) {
 	if l.Mentions("zelda") != 0 || l.Mentions("other") != others || s.liveCount != 1 || s.judge.Spec(orderKey).Deviations.Len() != deviations {
 		t.Fatalf("after the erasure:\n%q", machinetest.Dump(t, s))
 	}
-	if l.Do(verdictCommand(awaits, &typesv1.Judgement{Verdict: not})); s.Erased() != (ErasureMark{Number: 2, Index: l.Index}) || l.Mentions("zelda") != 0 {
+	if l.Do(verdictCommand(awaits, &typesv1.Judgement{Verdict: not})); s.Erased() != (machine.ErasureMark{Number: 2, Index: l.Index}) || l.Mentions("zelda") != 0 {
 		t.Errorf("after a late verdict in entry %d, the mark is %v", l.Index, s.Erased())
 	}
 	l.ContinueIn(NewShard())
@@ -90,7 +93,7 @@ var quoting = byName + "cause_timeout: 48h\nprune_timeout: 1h\nprunable_states: 
 
 // spread begins an instance, and gets a value into a broken, an unchecked and an overdue rule, a deviation, and a held step.
 func (w *tills) spread(id, value string) {
-	key := Key{Namespace: "default", ID: id}
+	key := machine.Key{Namespace: "default", ID: id}
 	w.Do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: w.newest.Version, Meta: map[string]string{"k": value}}))
 	w.step(id, "put "+value+" "+value)
 	w.step(id, "unlock>open 1 "+value)
@@ -107,7 +110,7 @@ func (w *tills) held(id, text string) *statev1.Command {
 
 // quotes lists the kinds of the reports that have a value.
 func (w *tills) quotes(value string) (kinds []string) {
-	for _, r := range w.s.Reports(0, ReportFilter{}, 1000).Reports {
+	for _, r := range w.s.Reports(0, reports.Filter{}, 1000).Reports {
 		if strings.Contains(r.String(), value) {
 			kinds = append(kinds, strings.TrimPrefix(r.Kind.String(), "REPORT_KIND_"))
 		}
@@ -117,7 +120,7 @@ func (w *tills) quotes(value string) (kinds []string) {
 
 func TestErasureReachesTheValuesOfEndedInstances(t *testing.T) {
 	const everywhere = "[RULE_BROKEN RULE_UNCHECKED DEVIATION RULE_OVERDUE]"
-	key := Key{Namespace: "default", ID: "gone"}
+	key := machine.Key{Namespace: "default", ID: "gone"}
 	remove := func(w *tills) { w.Do(deleteCommand(key, &statev1.DeleteInstance{})) }
 	ends := map[string]func(*tills){
 		"deleted": remove,
@@ -177,11 +180,11 @@ func TestErasureReachesTheValuesOfEndedInstances(t *testing.T) {
 					t.Errorf("left in %v; %d of %d values of others stay", w.quotes("secret"), w.Mentions("public"), kept)
 				}
 				w.want("the reports with the identifier", w.quotes(`"gone"`)[:len(named)], fmt.Sprint(named))
-				lost := w.s.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_LOST_STEP}, Backward: true}, 1).Reports[0]
-				if lost.Step.Key.Id != "gone" || lost.Transition.Action != "take" || w.s.heldStepsOf(Key{Namespace: "default", ID: "early"}) == nil {
+				lost := w.s.Reports(0, reports.Filter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_LOST_STEP}, Backward: true}, 1).Reports[0]
+				if lost.Step.Key.Id != "gone" || lost.Transition.Action != "take" || w.s.heldStepsOf(machine.Key{Namespace: "default", ID: "early"}) == nil {
 					t.Errorf("the last lost step is %v, and %d steps are held", lost, w.s.heldCount)
 				}
-				broken := w.s.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{rules.Broken}, Backward: true}, 1).Reports[0]
+				broken := w.s.Reports(0, reports.Filter{Kinds: []typesv1.ReportKind{rules.Broken}, Backward: true}, 1).Reports[0]
 				w.want("the finding", w.s.Finding(broken).Explanation, `Step 2 "put" of "gone" breaks rule "own".`)
 				w.reload()
 			})
@@ -194,7 +197,7 @@ func TestErasureReachesWhatAChildHasLeftWithItsParent(t *testing.T) {
 	w.spread("gone", "secret")
 	w.Do(machinetest.SplitCommand(machinetest.AllButOneSlot()))
 	child := divided(t, w.s)
-	if _, moved := child.Instance(Key{Namespace: "default", ID: "gone"}); !moved || w.Mentions("secret") == 0 {
+	if _, moved := child.Instance(machine.Key{Namespace: "default", ID: "gone"}); !moved || w.Mentions("secret") == 0 {
 		t.Fatal("the parent does not have the reports about an instance of the child")
 	}
 	if w.Do(machinetest.EraseEndedCommand(1, "default")); w.Mentions("secret") != 0 {
@@ -245,7 +248,7 @@ func TestTheStoreLearnsThatAMockHasEndedAnInstance(t *testing.T) {
 	w.apply(byName)
 	w.begin("a")
 	mustCheckpoint(t, s)
-	w.Do(&statev1.Command{Kind: &statev1.Command_MockInstance{MockInstance: &statev1.MockInstance{Key: Key{Namespace: "default", ID: "a"}.Proto(), Spec: "till", SpecVersion: 1, State: "open"}}})
+	w.Do(&statev1.Command{Kind: &statev1.Command_MockInstance{MockInstance: &statev1.MockInstance{Key: machine.Key{Namespace: "default", ID: "a"}.Proto(), Spec: "till", SpecVersion: 1, State: "open"}}})
 	if mustCheckpoint(t, s); store.removed != 1 {
 		t.Errorf("%d keys are noted as removed", store.removed)
 	}
@@ -270,7 +273,7 @@ func rereading(run int64) *typesv1.Reading {
 // inGroupOf returns another identifier with the same marks.
 func inGroupOf(id string) string {
 	for n := 0; ; n++ {
-		if other := machinetest.Numbered("other", n); groupOf(Key{ID: other}) == groupOf(Key{ID: id}) {
+		if other := machinetest.Numbered("other", n); groupOf(machine.Key{ID: other}) == groupOf(machine.Key{ID: id}) {
 			return other
 		}
 	}
@@ -285,7 +288,7 @@ func TestAnInstanceThatWasErasedLongAfterItsEndStaysAway(t *testing.T) {
 		r.gets(judge.EffectAdopted, ingested("a", "completed", 1, 0, only(1)))
 		r.gets(judge.EffectAdopted, ingested("b", "completed", 2, 0, only(1)))
 		for range 2 { // they are pruned, and then forgotten
-			r.Now = r.Now.Add(2*time.Hour + DedupeWindow)
+			r.Now = r.Now.Add(2*time.Hour + settings.DedupeWindow)
 			due, _ := r.s.Due(r.Now, 100)
 			for _, d := range due {
 				r.Do(d.Command())

@@ -100,7 +100,7 @@ func scopeOf(c *statev1.Step) machine.SpecScope {
 
 // heldSteps has the held steps of one identifier, in the order in which they arrived. Once the shard has it, it is replaced, never changed.
 type heldSteps struct {
-	key   Key
+	key   machine.Key
 	steps []heldStep
 }
 
@@ -161,7 +161,7 @@ func (h *heldSteps) snapshotRecord() *statev1.Record {
 // leader's timers.
 type heldStepDeadline struct {
 	at   int64
-	key  Key
+	key  machine.Key
 	wait sourceWait
 }
 
@@ -173,7 +173,7 @@ func (e heldStepDeadline) less(o heldStepDeadline) bool {
 }
 
 // heldStepsOf returns the held steps of an identifier, or nil if it has none.
-func (s *Shard) heldStepsOf(key Key) *heldSteps {
+func (s *Shard) heldStepsOf(key machine.Key) *heldSteps {
 	if s.held.Len() == 0 {
 		return nil
 	}
@@ -183,7 +183,7 @@ func (s *Shard) heldStepsOf(key Key) *heldSteps {
 
 // setHeld replaces the held steps of an identifier. It updates the shard's count and sizes of held steps, and the timers' list of when
 // holds end. It keeps the slice steps, which must not change afterwards.
-func (s *Shard) setHeld(key Key, steps []heldStep) {
+func (s *Shard) setHeld(key machine.Key, steps []heldStep) {
 	if old := s.heldStepsOf(key); old != nil {
 		s.holdEnds.Delete(old.firstEnd())
 		s.held.Delete(old)
@@ -226,7 +226,7 @@ func (r heldBytesByNamespace) add(namespace string, steps []heldStep, sign int) 
 
 // holdStep holds a step whose causes or instance have not arrived, and returns the response. It refuses the step if the identifier or the
 // shard holds too many. It keeps the command c, so the caller must not reuse it. rec may be nil.
-func (s *Shard) holdStep(rec *judge.InstanceRecord, key Key, c *statev1.Step) Result {
+func (s *Shard) holdStep(rec *judge.InstanceRecord, key machine.Key, c *statev1.Step) machine.Result {
 	old := s.heldStepsOf(key)
 	st := heldStep{cmd: c, arrived: s.machine.Now, until: s.machine.Now + int64(s.causeTimeout(rec))}
 	if st.awaitsSource() {
@@ -271,11 +271,11 @@ func (s *Shard) holdStep(rec *judge.InstanceRecord, key Key, c *statev1.Step) Re
 		if e, found := rec.Window.Find(c.GetRequestId()); found {
 			res = s.rebuildResponse(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})
 			res.Duplicate = false
-			took = slices.DeleteFunc(took, func(ref StepRef) bool { return ref == res.Ref })
+			took = slices.DeleteFunc(took, func(ref machine.StepRef) bool { return ref == res.Ref })
 		}
 		res.setReleased(took)
 	}
-	return Result{Value: res}
+	return machine.Result{Value: res}
 }
 
 // causeTimeout returns how long a held step waits for its causes: the time that the specification of the instance in rec sets, or the
@@ -291,24 +291,24 @@ func (s *Shard) causeTimeout(rec *judge.InstanceRecord) time.Duration {
 
 // respondToHeldRetry responds to a request that has the same id as a held step. A retry learns that the step is still held, and a different
 // request with that id is refused. done is false if no held step has the id.
-func (s *Shard) respondToHeldRetry(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, done bool) {
+func (s *Shard) respondToHeldRetry(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res machine.Result, done bool) {
 	st, waits := s.heldStepsOf(key).find(c.GetRequestId())
 	switch {
 	case !waits:
-		return Result{}, false
+		return machine.Result{}, false
 	case !body.Is(s.stepBody(st.cmd).Hash):
 		return refuseReusedID(c.GetRequestId()), true
 	}
 	first := s.heldResponse(rec, key, st)
 	first.Duplicate = true
-	return Result{Value: first}, true
+	return machine.Result{Value: first}, true
 }
 
 // heldResponse returns the response for a step that is held. Its verdict is pending, and it has no sequence number. rec may be nil.
-func (s *Shard) heldResponse(rec *judge.InstanceRecord, key Key, st heldStep) *StepResult {
+func (s *Shard) heldResponse(rec *judge.InstanceRecord, key machine.Key, st heldStep) *StepResult {
 	res := &StepResult{
-		Ref: StepRef{Key: key}, Action: st.cmd.GetAction(), State: st.cmd.GetToState(),
-		Outcome: Outcome{Conformance: conformance.Pending}, Verdict: typesv1.Verdict_VERDICT_PENDING, Held: s.heldView(rec, st), Index: s.machine.Index,
+		Ref: machine.StepRef{Key: key}, Action: st.cmd.GetAction(), State: st.cmd.GetToState(),
+		Outcome: judge.Outcome{Conformance: conformance.Pending}, Verdict: typesv1.Verdict_VERDICT_PENDING, Held: s.heldView(rec, st), Index: s.machine.Index,
 	}
 	if rec != nil && rec.Live != nil {
 		res.Ref.Incarnation, res.Spec, res.OffModel = rec.Live.Incarnation, rec.Live.Spec, rec.Live.OffModel
@@ -345,7 +345,7 @@ func (s *Shard) causesOf(rec *judge.InstanceRecord, c *statev1.Step) causeStatus
 // findCauses looks up the causes that a step names in the request window of its identifier. A cause so old that the shard may have
 // forgotten it counts as arrived, or as belonging to an ended instance if the identifier has no live one. rec may be nil.
 func (s *Shard) findCauses(rec *judge.InstanceRecord, step *statev1.Step) (c causeStatus) {
-	key := KeyOf(step.GetKey())
+	key := machine.KeyOf(step.GetKey())
 	for _, id := range step.GetAfter() {
 		w, live := &requests.Window{}, (*judge.Instance)(nil)
 		if rec != nil {
@@ -409,7 +409,7 @@ func wasInOtherState(in *judge.Instance, e requests.Request) bool {
 // releaseHeld judges and stores the held steps that waited only for the request with this id, then the steps that waited for those, and so
 // on. When no such step is left, it also releases the steps whose senders do not know what came before them, if no held step waits for a
 // request that has not arrived. It returns the steps that got a sequence number.
-func (s *Shard) releaseHeld(key Key, id string) (took []StepRef) {
+func (s *Shard) releaseHeld(key machine.Key, id string) (took []machine.StepRef) {
 	if s.held.Len() == 0 {
 		return nil
 	}
@@ -432,7 +432,7 @@ func (s *Shard) releaseHeld(key Key, id string) (took []StepRef) {
 
 // removeHeld removes the held steps of an identifier for which ready returns true, and returns them. The caller must judge and store them,
 // or report them as lost.
-func (s *Shard) removeHeld(key Key, ready func(*judge.InstanceRecord, heldStep) bool) (found []heldStep) {
+func (s *Shard) removeHeld(key machine.Key, ready func(*judge.InstanceRecord, heldStep) bool) (found []heldStep) {
 	h := s.heldStepsOf(key)
 	if h == nil {
 		return nil
@@ -454,7 +454,7 @@ func (s *Shard) removeHeld(key Key, ready func(*judge.InstanceRecord, heldStep) 
 
 // removeHeldAfterUnknownSteps removes and returns the first held step whose sender does not know what came before, and that has nothing
 // left to wait for: its instance has begun, and no held step has a missing cause. It returns at most one step.
-func (s *Shard) removeHeldAfterUnknownSteps(key Key) []heldStep {
+func (s *Shard) removeHeldAfterUnknownSteps(key machine.Key) []heldStep {
 	rec := s.loadRecord(key)
 	if rec == nil || rec.Live == nil || !slices.ContainsFunc(s.heldStepsOf(key).all(), func(st heldStep) bool { return followsUnknownSteps(st.cmd) }) {
 		return nil
@@ -472,7 +472,7 @@ func (s *Shard) removeHeldAfterUnknownSteps(key Key) []heldStep {
 // takeHeld judges and stores a step that was just removed from the held ones, and records its absent causes as missing steps. took has the
 // stored step, and is empty for an observation that turns out to be no step. ok is false if the step cannot be applied. takeHeld then
 // reports it as lost, with the reason, or only counts it if Spex itself may have lost the beginning of its instance.
-func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
+func (s *Shard) takeHeld(key machine.Key, st heldStep) (took []machine.StepRef, ok bool) {
 	releasing := s.outcomes.current
 	defer func() { s.outcomes.current = releasing }()
 	// The result of the request that releases this step has yet to be counted, even if no caller reads it. The held step's result must not
@@ -507,7 +507,7 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 		case stored != nil && stored.Effect >= typesv1.Effect_EFFECT_UNCHANGED:
 			return nil, true
 		case stored != nil:
-			return []StepRef{stored.Ref}, true
+			return []machine.StepRef{stored.Ref}, true
 		case res.Err.Reason == typesv1.Reason_REASON_MODEL_LIMIT:
 			reason = typesv1.LossReason_LOSS_REASON_MODEL_LIMIT
 		case !live:
@@ -530,7 +530,7 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 // EndHoldResult is the result of the command EndHold, which releases those held steps of an identifier whose time to wait is up.
 type EndHoldResult struct {
 	// Took has the held steps that were judged and stored, and so got a sequence number.
-	Took []StepRef
+	Took []machine.StepRef
 	// Lost counts the held steps that could not be applied, and were reported as lost.
 	Lost int
 	// Stepless counts the held observations that turned out to be no step, such as those that were skipped.
@@ -540,19 +540,19 @@ type EndHoldResult struct {
 // applyEndHold handles the held steps of an identifier whose time to wait is up by the time of the log entry. Each gets a sequence number
 // or is reported as lost. A step that got a number releases the steps that waited only for it. The held causes of a step come before it,
 // even if their own holds have not ended.
-func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
-	key, res := KeyOf(c.GetKey()), &EndHoldResult{}
+func (s *Shard) applyEndHold(c *statev1.EndHold) machine.Result {
+	key, res := machine.KeyOf(c.GetKey()), &EndHoldResult{}
 	res.Took = s.earlyOutboxRows().adoptByFirst(key)
 	for {
 		h := s.heldStepsOf(key)
 		if h == nil {
-			return Result{Value: res}
+			return machine.Result{Value: res}
 		}
 		i := slices.IndexFunc(h.steps, func(st heldStep) bool { return st.until < s.machine.Now })
 		if i < 0 {
-			return Result{Value: res}
+			return machine.Result{Value: res}
 		}
-		if s.machine.Level >= LevelLookup {
+		if s.machine.Level >= feature.Lookup {
 			i = h.firstCause(i)
 		}
 		st := h.steps[i]
@@ -593,7 +593,7 @@ func (s *Shard) adjustHoldsAtBeginning(rec *judge.InstanceRecord) {
 // loseForeignHeldSteps is called when an instance of the specification spec has begun. It removes the identifier's held steps that cannot
 // be meant for that specification, and reports them as lost. If they stayed held, they would delay the instance's own steps, keep it
 // pending, and be shown to its readers.
-func (s *Shard) loseForeignHeldSteps(key Key, spec string) {
+func (s *Shard) loseForeignHeldSteps(key machine.Key, spec string) {
 	foreign := func(_ *judge.InstanceRecord, st heldStep) bool { return !scopeOf(st.cmd).Has(spec) }
 	for _, st := range s.removeHeld(key, foreign) {
 		s.takeHeld(key, st) // takeHeld finds out why the step is lost, and reports it
@@ -604,22 +604,22 @@ func (s *Shard) loseForeignHeldSteps(key Key, spec string) {
 // must fill less than half of the identifier's and the shard's limits; the other half is for steps with causes. If not, the step goes on
 // without a hold, and is not refused: a source that waited for capacity would keep its own watermark from moving, and so these holds from
 // ending.
-func (s *Shard) hasSpareHolds(key Key) bool {
+func (s *Shard) hasSpareHolds(key machine.Key) bool {
 	return len(s.heldStepsOf(key).all()) < MaxHeldOfOne/2 && s.heldCount < MaxHeld/2 && s.heldBytes < MaxHeldBytes/2
 }
 
 // reportLostStep counts and reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier's record
 // keeps it as a lost step: with its instance, or else like a tombstone, until request ids of that age expire or an instance begins. rec may
 // be nil.
-func (s *Shard) reportLostStep(rec *judge.InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
+func (s *Shard) reportLostStep(rec *judge.InstanceRecord, key machine.Key, st heldStep, reason typesv1.LossReason) {
 	sc := scopeOf(st.cmd)
 	byScope := len(sc) > 0 && (rec == nil || !sc.Has(rec.Spec.Name))
 	if byScope && s.machine.Level >= feature.HeldApart {
 		s.reportLostStepByScope(rec, key, st, reason)
 		return
 	}
-	specKey := SpecKey{Namespace: key.Namespace}
-	if rec != nil && (rec.Spec.Name != "" || s.machine.Level < LevelLookup) {
+	specKey := machine.SpecKey{Namespace: key.Namespace}
+	if rec != nil && (rec.Spec.Name != "" || s.machine.Level < feature.Lookup) {
 		specKey = rec.Spec
 	}
 	s.judge.ActivityOf(specKey).Lost++
@@ -627,14 +627,14 @@ func (s *Shard) reportLostStep(rec *judge.InstanceRecord, key Key, st heldStep, 
 	report := &statev1.ReportRecord{
 		Kind:       typesv1.ReportKind_REPORT_KIND_LOST_STEP,
 		Spec:       specKey.Proto(),
-		Step:       StepRef{Key: key}.Proto(),
+		Step:       machine.StepRef{Key: key}.Proto(),
 		State:      t.To,
 		Transition: t,
 	}
-	if st.until < s.machine.Now || s.machine.Level < LevelLookup {
+	if st.until < s.machine.Now || s.machine.Level < feature.Lookup {
 		report.Deadline = st.until
 	}
-	if s.machine.Level >= LevelLookup {
+	if s.machine.Level >= feature.Lookup {
 		if rec != nil && rec.Live != nil {
 			t.From, report.State, report.Step = rec.Live.State, rec.Live.State, rec.Live.Ref(key).Proto()
 		}
@@ -656,7 +656,7 @@ func (s *Shard) reportLostStep(rec *judge.InstanceRecord, key Key, st heldStep, 
 // reportLostStepByScope reports a held step that cannot be applied, and whose identifier has no specification, or one for which the step
 // cannot be meant. It is reported under the specifications for which it can be meant (scopeOf), and these reports say nothing about the
 // instance. rec may be nil.
-func (s *Shard) reportLostStepByScope(rec *judge.InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
+func (s *Shard) reportLostStepByScope(rec *judge.InstanceRecord, key machine.Key, st heldStep, reason typesv1.LossReason) {
 	sc := machine.SpecScope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // a sender's access rights may name one twice
 	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
 	lost := func() *statev1.LostStepRecord {
@@ -675,10 +675,10 @@ func (s *Shard) reportLostStepByScope(rec *judge.InstanceRecord, key Key, st hel
 		s.keepLostStep(rec, key, kept)
 	}
 	for _, name := range s.likelySpecs(key.Namespace, sc, t.Action) {
-		specKey := SpecKey{Namespace: key.Namespace, Name: name}
+		specKey := machine.SpecKey{Namespace: key.Namespace, Name: name}
 		s.judge.ActivityOf(specKey).Lost++
 		report := &statev1.ReportRecord{
-			Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: specKey.Proto(), Step: StepRef{Key: key}.Proto(),
+			Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: specKey.Proto(), Step: machine.StepRef{Key: key}.Proto(),
 			State: t.To, Transition: t, EventTime: st.cmd.GetEventTime(), Lost: lost(),
 		}
 		if st.until < s.machine.Now {
@@ -727,7 +727,7 @@ const maxLostSteps = MaxHeldOfOne
 
 // keepLostStep remembers a held step that could not be applied in the record of its identifier, in place of any with the same request id,
 // and stores the record. If rec is nil, it makes a tombstone for the purpose.
-func (s *Shard) keepLostStep(rec *judge.InstanceRecord, key Key, lost *statev1.LostStepRecord) {
+func (s *Shard) keepLostStep(rec *judge.InstanceRecord, key machine.Key, lost *statev1.LostStepRecord) {
 	next := &judge.InstanceRecord{Key: key}
 	if rec != nil {
 		next = rec

@@ -18,6 +18,7 @@ import (
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -80,11 +81,11 @@ func TestUnsureSenders(t *testing.T) {
 }
 
 // taken lists the steps that a request added to an instance.
-func taken(res *StepResult) []StepRef {
+func taken(res *StepResult) []machine.StepRef {
 	if res.Held != nil {
 		return nil
 	}
-	return append([]StepRef{res.Ref}, res.Released()...)
+	return append([]machine.StepRef{res.Ref}, res.Released()...)
 }
 
 // sideBySide returns a specification in which chains of the given lengths run in parallel, and a run of it: the
@@ -133,7 +134,7 @@ func modelOf(def *typesv1.Specification) []model.Transition {
 // TestHeldAreBounded fills one identifier, and then the shard, with steps that wait.
 func TestHeldAreBounded(t *testing.T) {
 	l, s := newOrders(t, sealed, payStep)
-	wait := func(key Key, n int, after string) *statev1.Command {
+	wait := func(key machine.Key, n int, after string) *statev1.Command {
 		return stepCommand(key, "pay", "paid", &statev1.Step{RequestId: machinetest.Numbered("s", n), After: []string{after}})
 	}
 	for n := range MaxHeldOfOne {
@@ -142,9 +143,9 @@ func TestHeldAreBounded(t *testing.T) {
 	l.Refused(typesv1.Reason_REASON_HELD_LIMIT, wait(key1, MaxHeldOfOne, "cause"))
 	long := string(bytes.Repeat([]byte("x"), 1<<20))
 	for n := 0; s.heldBytes+len(long)+heldOverhead+20 <= MaxHeldBytes; n++ {
-		l.Do(wait(Key{Namespace: "default", ID: machinetest.Numbered("k", n+2)}, 0, long))
+		l.Do(wait(machine.Key{Namespace: "default", ID: machinetest.Numbered("k", n+2)}, 0, long))
 	}
-	l.Refused(typesv1.Reason_REASON_HELD_LIMIT, wait(Key{Namespace: "default", ID: "another"}, 0, long))
+	l.Refused(typesv1.Reason_REASON_HELD_LIMIT, wait(machine.Key{Namespace: "default", ID: "another"}, 0, long))
 	if st := s.Stats(); st.Held != s.heldCount || st.Held < MaxHeldOfOne {
 		t.Errorf("the statistics say %+v, and %d are held", st, s.heldCount)
 	}
@@ -173,7 +174,7 @@ func newTeams(t *testing.T, level uint32) *teams {
 	loan := machinetest.Order()
 	loan.Name = "loan"
 	for _, def := range []*typesv1.Specification{machinetest.Order(), loan, parcel} {
-		l.Do(installCommand(SpecKey{Namespace: "default", Name: def.Name, Version: 1}, machinetest.Inline(t, content(def)), learning, 1))
+		l.Do(installCommand(machine.SpecKey{Namespace: "default", Name: def.Name, Version: 1}, machinetest.Inline(t, content(def)), learning, 1))
 	}
 	return &teams{l, s}
 }
@@ -197,7 +198,7 @@ func (w *teams) begin(name string) {
 
 func (w *teams) endHolds() {
 	w.Now = w.Now.Add(spec.DefaultCauseTimeout + time.Second)
-	w.Do(Due{Ref: StepRef{Key: key1}, Held: true}.Command())
+	w.Do(Due{Ref: machine.StepRef{Key: key1}, Held: true}.Command())
 }
 
 // lostIn returns how many lost steps the list of deviations of a specification has.
@@ -210,7 +211,7 @@ func (w *teams) lostIn(name string) (n uint64) {
 }
 
 func (w *teams) losses() []*statev1.ReportRecord {
-	return w.s.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_LOST_STEP}}, 100).Reports
+	return w.s.Reports(0, reports.Filter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_LOST_STEP}}, 100).Reports
 }
 
 // In each story, a caller with only the specification order loses a step of an identifier that loan gets.
@@ -262,7 +263,7 @@ func TestAHeldStepLeavesOtherSpecificationsAlone(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newTeams(t, FeatureLevel)
+			w := newTeams(t, feature.Newest)
 			story(w)
 			v, _ := w.s.Instance(key1)
 			if v.Spec.Name != "loan" || v.Seq != 1 || len(v.Held)+len(v.Lost) > 0 || v.Conformance != conformance.OK {
@@ -308,7 +309,7 @@ func TestWhomALostStepWithoutAnInstanceConcerns(t *testing.T) {
 		{[]string{"order", "loan"}, "pay", "1 1 0", false},
 		{[]string{"order", "parcel"}, "misspelt", "1 0 1", false},
 	} {
-		w := newTeams(t, FeatureLevel)
+		w := newTeams(t, feature.Newest)
 		w.Do(early("s", tt.action, "never", tt.specs...))
 		w.endHolds()
 		if got := fmt.Sprint(w.lostIn("order"), w.lostIn("loan"), w.lostIn("parcel")); got != tt.want {
@@ -323,7 +324,7 @@ func TestWhomALostStepWithoutAnInstanceConcerns(t *testing.T) {
 }
 
 func TestWhoReadsTheStepsOfAnIdentifierWithoutAnInstance(t *testing.T) {
-	w := newTeams(t, FeatureLevel)
+	w := newTeams(t, feature.Newest)
 	w.Do(early("any", "pay", "never"))
 	w.Do(early("order", "pay", "never", "order"))
 	w.Do(early("both", "pay", "never", "order", "loan"))
@@ -361,7 +362,7 @@ func TestWhoReadsTheStepsOfAnIdentifierWithoutAnInstance(t *testing.T) {
 }
 
 func TestTheLimitOfHeldStepsNamesNoForeignRequest(t *testing.T) {
-	w := newTeams(t, FeatureLevel)
+	w := newTeams(t, feature.Newest)
 	for i := range MaxHeldOfOne {
 		w.Do(early(machinetest.Numbered("s", i), "pay", "secret", "loan"))
 	}
@@ -374,7 +375,7 @@ func TestTheLimitOfHeldStepsNamesNoForeignRequest(t *testing.T) {
 }
 
 func TestReadingAgainDropsNoForeignHeldStep(t *testing.T) {
-	w := newTeams(t, FeatureLevel)
+	w := newTeams(t, feature.Newest)
 	read := func(name string, line uint64, again int64) *statev1.Command {
 		cmd := adopting(name)
 		step := cmd.GetStep()
@@ -400,14 +401,14 @@ func TestReadingAgainDropsNoForeignHeldStep(t *testing.T) {
 // A shard has no version of a specification before its first instance there.
 func TestAForgottenSpecificationLeavesNoLostSteps(t *testing.T) {
 	for _, name := range []string{"order", "not-on-this-shard"} {
-		w := newTeams(t, FeatureLevel)
+		w := newTeams(t, feature.Newest)
 		w.Do(early("s", "pay", "never", name))
 		w.Do(early("other", "pay", "never", "loan"))
 		w.endHolds()
 		if n := w.lostIn(name); n != 1 {
 			t.Fatalf("%s has %d lost steps", name, n)
 		}
-		drop := dropCommand(SpecKey{Namespace: "default", Name: name, Version: 1})
+		drop := dropCommand(machine.SpecKey{Namespace: "default", Name: name, Version: 1})
 		drop.GetDropSpecification().DeletedAt = w.Now.UnixNano()
 		w.Do(drop)
 		if own, other := w.lostIn(name), w.lostIn("loan"); own != 0 || other != 1 {
@@ -419,14 +420,14 @@ func TestAForgottenSpecificationLeavesNoLostSteps(t *testing.T) {
 // The caller has the grant writer:*/ghost, and no namespace has that specification.
 func TestLostStepsOfSpecificationsThatDoNotExistAreBounded(t *testing.T) {
 	const most = 5 * ledger.MaxNamed
-	w := newTeams(t, FeatureLevel)
+	w := newTeams(t, feature.Newest)
 	lose := func(n int, where func(i int) (namespace, action string)) {
 		var steps, ends []*statev1.Command
 		for i := range n {
 			namespace, action := where(i)
-			key := Key{Namespace: namespace, ID: fmt.Sprint(action, i)}
+			key := machine.Key{Namespace: namespace, ID: fmt.Sprint(action, i)}
 			steps = append(steps, stepCommand(key, action, "paid", &statev1.Step{RequestId: "s", After: []string{"never"}, Specs: []string{"ghost"}}))
-			ends = append(ends, Due{Ref: StepRef{Key: key}, Held: true}.Command())
+			ends = append(ends, Due{Ref: machine.StepRef{Key: key}, Held: true}.Command())
 		}
 		w.Entry(steps...)
 		w.Now = w.Now.Add(spec.DefaultCauseTimeout + time.Second)
@@ -506,7 +507,7 @@ func TestAnAdoptionIsDueOnceTheSourcesHavePassedItsFirstRow(t *testing.T) {
 	r := newRelayed(t, "booking")
 	r.play("B pay mode=adopt others=behind; C lend mode=adopt others=behind")
 	for behind, want := range map[time.Duration]bool{3 * time.Second: false, time.Second: true} {
-		horizon := func(SpecKey) int64 { return r.now.Add(-behind).UnixNano() }
+		horizon := func(machine.SpecKey) int64 { return r.now.Add(-behind).UnixNano() }
 		due, _ := r.shard.listDue(r.now.Add(24*time.Hour), 1, horizon, judge.PruneDeadline)
 		if gateWaits := r.shard.Unreported(r.now, horizon); len(due) > 0 != want || gateWaits != want {
 			t.Errorf("%s behind: %v is due, and a gate waits: %t", behind, due, gateWaits)
@@ -537,7 +538,7 @@ func TestRowsOfAVersionThatIsNotInstalled(t *testing.T) {
 func TestWaitingRowsLeaveRoomForOtherNamespaces(t *testing.T) {
 	g := NewShard().earlyOutboxRows()
 	for i := range 10 {
-		key, rows := Key{Namespace: fmt.Sprint("team-", i)}, 0
+		key, rows := machine.Key{Namespace: fmt.Sprint("team-", i)}, 0
 		for ; g.canHoldMore(key); key.ID = fmt.Sprint(rows) {
 			g.shard.setHeld(key, []heldStep{{cmd: &statev1.Step{}}})
 			rows++

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/sieve"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -63,13 +64,13 @@ const (
 // moves the others, and is nil if there are none. next is the value of after for the next page, and is empty at the end.
 //
 // first is the first version since the specification was last deleted (Catalog.FirstVersion). Instances of earlier versions stay.
-func (s *Shard) PlanMigration(to SpecKey, first uint64, after string) (plan []Move, cmd *statev1.Command, next string, err error) {
+func (s *Shard) PlanMigration(to machine.SpecKey, first uint64, after string) (plan []Move, cmd *statev1.Command, next string, err error) {
 	return s.PlanSiftedMigration(to, first, after, nil)
 }
 
 // PlanSiftedMigration is for Spex's own use. It plans one page of a migration as PlanMigration does, but an instance whose metadata fails
 // one of the tests keeps its version, and its record is not decoded.
-func (s *Shard) PlanSiftedMigration(to SpecKey, first uint64, after string, tests []sieve.Test) (plan []Move, cmd *statev1.Command, next string, err error) {
+func (s *Shard) PlanSiftedMigration(to machine.SpecKey, first uint64, after string, tests []sieve.Test) (plan []Move, cmd *statev1.Command, next string, err error) {
 	return s.PlanSelectedMigration(to, first, after, &sieve.Migration{Tests: tests})
 }
 
@@ -77,7 +78,7 @@ func (s *Shard) PlanSiftedMigration(to SpecKey, first uint64, after string, test
 // instances, and receives further results. If it names superseded versions, the migration is lazy: the plan leaves out the finished
 // instances that can move with their next step. The command may then name no instance, and only change which version succeeds which.
 func (s *Shard) PlanSelectedMigration(
-	to SpecKey, first uint64, after string, only *sieve.Migration,
+	to machine.SpecKey, first uint64, after string, only *sieve.Migration,
 ) (plan []Move, cmd *statev1.Command, next string, err error) {
 	c := &statev1.MigrateInstances{Spec: to.Proto()}
 	migrator := s.lazyMigrator()
@@ -145,10 +146,10 @@ func (s *Shard) PlanSelectedMigration(
 
 // migrationTarget returns the version to which a migration moves instances, or an error if the shard has not installed it or has dropped
 // it, or if it has no model.
-func (s *Shard) migrationTarget(to SpecKey) (*judge.SpecVersionState, *Error) {
+func (s *Shard) migrationTarget(to machine.SpecKey) (*judge.SpecVersionState, *refusal.Error) {
 	version, err := s.versionForNewInstance(to, "")
 	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
-		err = Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND,
+		err = refusal.Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND,
 			"version %d of %q has no implementation model: import one before the migration", to.Version, to.Name)
 	}
 	return version, err
@@ -188,17 +189,17 @@ func (s *Shard) expectsNoMoreSteps(in *judge.Instance, to *judge.SpecVersionStat
 // successor of the superseded ones. It checks each instance again, since it may have changed after the command was planned. It stops when
 // the log entry has used up its budget (maxEntryWork), and returns a Move for each instance that it has reached. The others need another
 // entry.
-func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
-	key := SpecKeyOf(c.GetSpec())
+func (s *Shard) applyMigrate(c *statev1.MigrateInstances) machine.Result {
+	key := machine.SpecKeyOf(c.GetSpec())
 	for _, in := range c.GetInstances() {
-		s.extendErasureIfGone(Key{Namespace: key.Namespace, ID: in.GetId()}.Proto())
+		s.extendErasureIfGone(machine.Key{Namespace: key.Namespace, ID: in.GetId()}.Proto())
 	}
-	if s.machine.Level < LevelRules {
-		return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a migration needs feature level %d: upgrade all nodes first", LevelRules)
+	if s.machine.Level < feature.Rules {
+		return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a migration needs feature level %d: upgrade all nodes first", feature.Rules)
 	}
 	to, err := s.migrationTarget(key)
 	if err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
 	until := min(cmp.Or(c.GetUntil(), s.machine.Now), s.machine.Now)
 	migrator := s.lazyMigrator()
@@ -211,10 +212,10 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 		}
 		s.migrationWork += moveWork
 		m := Move{ID: in.GetId(), From: in.GetVersion()}
-		switch rec := s.loadRecord(Key{Namespace: key.Namespace, ID: m.ID}); {
+		switch rec := s.loadRecord(machine.Key{Namespace: key.Namespace, ID: m.ID}); {
 		case rec != nil && rec.Spec == key:
 			m.From = key.Version
-		case rec == nil || rec.Live == nil || rec.Spec != SpecKey{Namespace: key.Namespace, Name: key.Name, Version: m.From}:
+		case rec == nil || rec.Live == nil || rec.Spec != machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: m.From}:
 			m.Stays = staysBusy
 		default:
 			if migrator.successorOf(s.judge.Spec(rec.Spec)) != to { // an earlier lazy migration may have to move the instance first
@@ -230,7 +231,7 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 		}
 		moves = append(moves, m)
 	}
-	return Result{Value: moves}
+	return machine.Result{Value: moves}
 }
 
 // ruleDiffsByVersion caches how the rules of old versions differ from those of one target version. The key is the number of the old version.
@@ -460,7 +461,7 @@ func (m lazyMigrator) setSuccessor(to *judge.SpecVersionState, superseded []uint
 		return
 	}
 	for _, version := range superseded {
-		if sv := m.judge.Spec(SpecKey{Namespace: to.Key.Namespace, Name: to.Key.Name, Version: version}); sv != nil && sv.Definition != nil {
+		if sv := m.judge.Spec(machine.SpecKey{Namespace: to.Key.Namespace, Name: to.Key.Name, Version: version}); sv != nil && sv.Definition != nil {
 			sv.Successor = judge.SuccessorVersion{Record: &statev1.Heir{Version: to.Key.Version, Since: m.entry.Now, Until: until}}
 		}
 	}
@@ -473,7 +474,7 @@ func (m lazyMigrator) successorOf(version *judge.SpecVersionState) *judge.SpecVe
 	if version == nil || version.Successor.Record == nil {
 		return nil
 	}
-	to, err := m.shard.migrationTarget(SpecKey{Namespace: version.Key.Namespace, Name: version.Key.Name, Version: version.Successor.Record.Version})
+	to, err := m.shard.migrationTarget(machine.SpecKey{Namespace: version.Key.Namespace, Name: version.Key.Name, Version: version.Successor.Record.Version})
 	if err != nil {
 		return nil
 	}
@@ -493,7 +494,7 @@ func (m lazyMigrator) awaitsInstances(version *judge.SpecVersionState) bool {
 // withPredecessors returns all versions whose instances a lazy migration is to move to its target, the parameter to. These are the given
 // ones, and those whose successor is one of them, so that no successor gets a successor. It also includes the versions whose successor is
 // the target already, as it is once the first page of the migration has been applied. It takes the shard's lock for reading.
-func (m lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64 {
+func (m lazyMigrator) withPredecessors(to machine.SpecKey, superseded []uint64) []uint64 {
 	if len(superseded) == 0 {
 		return nil
 	}
@@ -550,7 +551,7 @@ func (m lazyMigrator) migrateIfDue(rec *judge.InstanceRecord) *judge.InstanceRec
 type lazyMigrationFilter struct {
 	shard *Shard
 	// to is the target of the migration, which is to become the successor of the superseded versions.
-	to         SpecKey
+	to         machine.SpecKey
 	superseded []uint64
 	// deferrable caches, by old version and state, whether the instances there can wait for their next step before they move.
 	deferrable map[recordstore.BucketKey]bool

@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/testkit/long"
@@ -69,7 +70,7 @@ func TestMigratedStepsOutliveTheirVersion(t *testing.T) {
 	w.Do(take)
 	w.step("a", "lock")
 	w.want("moves before the verdicts", w.migrate(byName), "[]")
-	for _, c := range w.s.Cases(StepRef{}, 2) {
+	for _, c := range w.s.Cases(machine.StepRef{}, 2) {
 		w.Do(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: not, Reason: model.ReasonUnreachableSource, Explanation: "Unseen.", SpecVersion: 1}))
 	}
 	w.migrate(byName)
@@ -82,7 +83,7 @@ func TestMigratedStepsOutliveTheirVersion(t *testing.T) {
 	for range 2 {
 		again := w.Do(take).(*StepResult)
 		w.want("duplicate", []any{again.Duplicate, again.Spec.Version, again.Conformance, again.Rejected}, "[true 1 forbidden false]")
-		w.Do(deleteCommand(Key{Namespace: "default", ID: "a"}, &statev1.DeleteInstance{}))
+		w.Do(deleteCommand(machine.Key{Namespace: "default", ID: "a"}, &statev1.DeleteInstance{}))
 	}
 }
 
@@ -166,7 +167,7 @@ func TestMigratedDeadlines(t *testing.T) {
 		w.migrate(later + "description: other\n")
 		w.migrate(later + "description: again\n")
 	}
-	w.want("earlier versions", len(w.s.loadRecord(Key{Namespace: "default", ID: "a"}).EarlierVersions), "2")
+	w.want("earlier versions", len(w.s.loadRecord(machine.Key{Namespace: "default", ID: "a"}).EarlierVersions), "2")
 	inTime := w.command("a", "lock")
 	inTime.GetStep().EventTime = base.Add(time.Minute).UnixNano()
 	w.Do(inTime)
@@ -218,7 +219,7 @@ func TestMigrationNeedsItsFeatureLevel(t *testing.T) {
 // try returns what a trial finds about the first instance, after at most a number of steps.
 func (w *tills) try(rest string, steps int) (res Tried, differences []string) {
 	before := [][]byte{machinetest.Dump(w, w.s), machinetest.Dump(w, w.c)}
-	trial, err := w.c.Try("default", w.introduction(rest))
+	trial, err := NewDryRun(w.c, "default", w.introduction(rest))
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -256,7 +257,7 @@ func TestTrialSaysWhatItCannotTell(t *testing.T) {
 
 func TestTrialDoesNotKnowTheEndOfALog(t *testing.T) {
 	w := newTills(t, byName+withRules(lockSoon))
-	w.Do(initCommand(Key{Namespace: "default", ID: "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, EventClock: true}))
+	w.Do(initCommand(machine.Key{Namespace: "default", ID: "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, EventClock: true}))
 	put := w.command("a", "put")
 	put.GetStep().EventTime, put.GetStep().QuietUntil = base.UnixNano(), base.Add(time.Hour).UnixNano()
 	w.Do(put)
@@ -294,7 +295,7 @@ func TestAFinishedInstanceGetsAnotherRetention(t *testing.T) {
 			w := newTills(t, c.before)
 			w.begin("a", "lock", "end")
 			w.wait(2 * time.Hour)
-			trial, err := w.c.Try("default", w.introduction(c.after))
+			trial, err := NewDryRun(w.c, "default", w.introduction(c.after))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -407,7 +408,7 @@ func TestAFinishedInstanceMovesWithItsNextStep(t *testing.T) {
 		"migration":    func(w *tills) { w.migrate(tillReopens + amended) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newEndedTills(t, FeatureLevel)
+			w := newEndedTills(t, feature.Newest)
 			if ids := w.supersede(amended); !slices.Equal(ids, []string{"open"}) {
 				t.Errorf("the plan has %v", ids)
 			}
@@ -430,7 +431,7 @@ func TestAFinishedInstanceMovesAtOnceIfWaitingWouldMatter(t *testing.T) {
 		tillReopens + auditRequires("data.n == 0") + "timeouts: {ended: 1h}\n",
 		auditedTill + withRules(lockSoon),
 	} {
-		if ids := newEndedTills(t, FeatureLevel).supersede(next); len(ids) != 3 {
+		if ids := newEndedTills(t, feature.Newest).supersede(next); len(ids) != 3 {
 			t.Errorf("the plan has only %v for\n%s", ids, next)
 		}
 	}
@@ -543,7 +544,7 @@ func drawPause(t *rapid.T) time.Duration {
 func (w *tills) told(last uint64) (list []string) {
 	for seq := range last {
 		st, _ := w.view("a").Step(seq + 1)
-		again, _ := w.s.Answer(StepRef{Key: Key{Namespace: "default", ID: "a"}, Incarnation: w.view("a").Incarnation, Seq: seq + 1})
+		again, _ := w.s.Answer(machine.StepRef{Key: machine.Key{Namespace: "default", ID: "a"}, Incarnation: w.view("a").Incarnation, Seq: seq + 1})
 		list = append(list, fmt.Sprint(said(st.Outcome, st.Judgement), said(again.Outcome, again.Judgement), again.Rejected, again.Spec, st.RunViolation.GetExplanation()))
 	}
 	return list
@@ -719,7 +720,7 @@ func TestDeferringGivesTheVerdictsOfMovingAtOnce(t *testing.T) {
 		lazy.dropUnused()
 		replica.dropUnused()
 		// A retired version no longer tells which actions it knew, so a later move leaves their new totals unknown.
-		eras := lazy.s.judge.VersionSpansOf(lazy.s.records.Peek(Key{Namespace: "default", ID: "a"}))
+		eras := lazy.s.judge.VersionSpansOf(lazy.s.records.Peek(machine.Key{Namespace: "default", ID: "a"}))
 		lostEra := slices.ContainsFunc(eras, func(e judge.VersionSpan) bool { return e.Spec.Retired })
 		for range 4 {
 			step := oneOf(rt, "audit 1", "audit 2", "reopen>open", "put>open 2", "take>open 2")
@@ -750,8 +751,8 @@ func TestATrialCopiesOnlyAsManyInstancesAsFitItsBytes(t *testing.T) {
 	for _, id := range want {
 		w.begin(id, "put 1", "put 1")
 	}
-	w.s.records.Limits.Bytes = 2 * recordstore.ViewBytes(w.s.records.Peek(Key{Namespace: "default", ID: "a"}))
-	trial, err := w.c.Try("default", w.introduction(byName+withRules(covered)))
+	w.s.records.Limits.Bytes = 2 * recordstore.ViewBytes(w.s.records.Peek(machine.Key{Namespace: "default", ID: "a"}))
+	trial, err := NewDryRun(w.c, "default", w.introduction(byName+withRules(covered)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,12 +16,12 @@ import (
 // applyInstall installs a version of a specification on the shard, with its model and the table by which the judge moves the frontier of a
 // run. If the version is installed already, it only adds what the shard may lack: that table, and the rollout that ended with this version,
 // whose steps may still arrive. It refuses a retired version that the shard has dropped.
-func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
+func (s *Shard) applyInstall(c *statev1.InstallSpecification) machine.Result {
 	content := &statev1.SpecificationContent{}
 	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
-	key := SpecKeyOf(c.GetSpec())
+	key := machine.SpecKeyOf(c.GetSpec())
 	if content.GetSpecification() == nil || key.Version == 0 || c.GetMode() == typesv1.ModelMode_MODEL_MODE_UNSPECIFIED {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
 			"the command to install %q lacks the definition, the version or the mode of the model", key.Name)
@@ -30,13 +30,13 @@ func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "%v", err)
 	}
 	if err := s.dropped.refusal(key); err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
 	version := s.judge.Spec(key)
 	if version != nil && version.Definition != nil {
 		_ = version.InstallFrontiers(content.GetFrontierTable()) // FrontiersOf has checked the table
 		s.judge.InstallRollout(version, content.GetEndedRollout())
-		return Result{}
+		return machine.Result{}
 	} else if version != nil && c.GetModeRevision() < version.ModeRevision {
 		// The seal of a model relies on this check: a leader with an old view of the catalog must not bring back a mode, such as learning,
 		// that this shard has left.
@@ -50,7 +50,7 @@ func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
 	s.judge.InstallRollout(version, content.GetEndedRollout())
 	s.judge.BeginTallies(key, max(content.GetFirstVersion(), 1))
 	s.judge.ExtendModel(version, content.GetModel())
-	return Result{}
+	return machine.Result{}
 }
 
 // FrontierTableOf computes the table with which shards follow the run of an instance through a specification: for each node of the
@@ -76,12 +76,12 @@ func FrontierTableOf(def *typesv1.Specification) (*statev1.FrontierTable, error)
 
 // applyExtend brings the shard's copy of a model up to date with changes from the catalog. It refuses changes that build on a newer version
 // of the model than the shard has.
-func (s *Shard) applyExtend(c *statev1.ExtendModel) Result {
+func (s *Shard) applyExtend(c *statev1.ExtendModel) machine.Result {
 	content := &statev1.ModelContent{}
 	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
-	version := s.judge.Spec(SpecKeyOf(c.GetSpec()))
+	version := s.judge.Spec(machine.SpecKeyOf(c.GetSpec()))
 	if version == nil || version.Definition == nil {
 		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED, "the specification %q is not installed on this shard", c.GetSpec().GetName())
 	}
@@ -91,7 +91,7 @@ func (s *Shard) applyExtend(c *statev1.ExtendModel) Result {
 			content.GetFromVersion(), version.ModelVersion)
 	}
 	s.judge.ExtendModel(version, content)
-	return Result{}
+	return machine.Result{}
 }
 
 // ModeResult is the result of the command SetModelMode, which lets a model learn, or begins or completes its seal.
@@ -99,34 +99,34 @@ type ModeResult struct {
 	// Changed is set if the shard has taken the model's new mode, and false if it already had this revision of the mode, or a later one.
 	Changed bool
 	// Settled lists the steps that awaited a verdict and got it by this command.
-	Settled []StepRef
+	Settled []machine.StepRef
 }
 
 // applyMode changes the mode of a model. If that completes or aborts a seal, it also handles the steps that arrived during the seal and
 // await a verdict, sorted by instance and sequence number. A step that the model has now is ok. A learning model learns any other, unless
 // the model is full. For the rest, applyMode fixes the versions of the model and of the pending deviations by which the leader will judge
 // them: they are stored already, so the shard cannot refuse them.
-func (s *Shard) applyMode(c *statev1.SetModelMode) Result {
-	key := SpecKeyOf(c.GetSpec())
+func (s *Shard) applyMode(c *statev1.SetModelMode) machine.Result {
+	key := machine.SpecKeyOf(c.GetSpec())
 	switch c.GetMode() {
 	case typesv1.ModelMode_MODEL_MODE_LEARNING, typesv1.ModelMode_MODEL_MODE_SEALING, typesv1.ModelMode_MODEL_MODE_SEALED:
 	default:
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a model cannot be put into the mode %s", c.GetMode())
 	}
 	if version := s.judge.Spec(key); version != nil && c.GetModeRevision() <= version.ModeRevision || c.GetModeRevision() == 0 {
-		return Result{Value: &ModeResult{}}
+		return machine.Result{Value: &ModeResult{}}
 	}
 	changed := &statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_MODEL_MODE, Spec: key.Proto(), Mode: c.GetMode(), ModeRevision: c.GetModeRevision()}
 	if entry, dropped := s.dropped.find(key); dropped {
 		// This shard has dropped the retired version. But the catalog keeps it while other shards need it, and the seal of its model waits
 		// until every shard has acknowledged the mode.
 		if c.GetModeRevision() <= entry.modeRevision {
-			return Result{Value: &ModeResult{}}
+			return machine.Result{Value: &ModeResult{}}
 		}
 		entry.mode, entry.modeRevision = c.GetMode(), c.GetModeRevision()
 		s.dropped.Set(entry)
 		s.judge.Report(changed)
-		return Result{Value: &ModeResult{Changed: true}}
+		return machine.Result{Value: &ModeResult{Changed: true}}
 	}
 	version := s.judge.SpecOrNew(key)
 	sealed := c.GetMode() == typesv1.ModelMode_MODEL_MODE_SEALED
@@ -143,7 +143,7 @@ func (s *Shard) applyMode(c *statev1.SetModelMode) Result {
 	}
 	res := &ModeResult{Changed: true}
 	if version.Mode == typesv1.ModelMode_MODEL_MODE_SEALING {
-		return Result{Value: res}
+		return machine.Result{Value: res}
 	}
 	for _, w := range s.stepsAwaitingSeal(key) {
 		if s.allowAfterSeal(version, w) {
@@ -152,11 +152,11 @@ func (s *Shard) applyMode(c *statev1.SetModelMode) Result {
 			s.pinVerdictVersions(version, w)
 		}
 	}
-	return Result{Value: res}
+	return machine.Result{Value: res}
 }
 
 // stepsAwaitingSeal lists the steps of a version that arrived while its model was being sealed, and cannot be judged before the seal ends.
-func (s *Shard) stepsAwaitingSeal(key SpecKey) []*judge.AwaitingStep {
+func (s *Shard) stepsAwaitingSeal(key machine.SpecKey) []*judge.AwaitingStep {
 	var list []*judge.AwaitingStep
 	s.judge.Awaiting.Scan(func(w *judge.AwaitingStep) bool {
 		if !w.VersionsDecided && w.Spec == key {
@@ -206,8 +206,8 @@ func (s *Shard) removeSealedDeviations(version *judge.SpecVersionState) {
 // Case is a step that a sealed, learned model lacks, and that awaits its verdict from the shard's leader. It names everything that the
 // verdict depends on.
 type Case struct {
-	Ref        StepRef
-	Spec       SpecKey
+	Ref        machine.StepRef
+	Spec       machine.SpecKey
 	Transition model.Transition
 	// ModelVersion and PendingVersion are the versions of the model and of the pending deviations by which the step
 	// must be judged.
@@ -219,7 +219,7 @@ type Case struct {
 
 // Cases lists up to limit steps that await a verdict which the shard's leader can compute now. They are sorted by instance and sequence
 // number, and begin behind the step in the parameter after.
-func (s *Shard) Cases(after StepRef, limit int) []Case {
+func (s *Shard) Cases(after machine.StepRef, limit int) []Case {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	var list []Case
@@ -255,7 +255,7 @@ type Evidence struct {
 
 // Evidence returns a version of a specification with its model and its pending deviations as they were at modelVersion and pendingVersion;
 // ok is false if the shard does not have them.
-func (s *Shard) Evidence(key SpecKey, modelVersion, pendingVersion uint64) (e Evidence, ok bool) {
+func (s *Shard) Evidence(key machine.SpecKey, modelVersion, pendingVersion uint64) (e Evidence, ok bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	version := s.judge.Spec(key)
@@ -272,7 +272,7 @@ func (s *Shard) Evidence(key SpecKey, modelVersion, pendingVersion uint64) (e Ev
 
 // VerdictResult is the result of the command RecordVerdict, by which the shard's leader gives a verdict to the step Ref, which awaits one.
 type VerdictResult struct {
-	Ref StepRef
+	Ref machine.StepRef
 	// First is set if the command gave the step its verdict, which is then in the field Judgement. It is false when nothing changed: the
 	// step already had its verdict, or the leader has used other versions of the model or of the pending deviations than the step needs.
 	First     bool
@@ -282,8 +282,8 @@ type VerdictResult struct {
 // applyVerdict records the verdict that the shard's leader has computed for a step which awaits one. Only the first verdict counts, and
 // only if it was computed by the versions of the specification, the model and the pending deviations that were fixed for the step. A step
 // that a missing step excuses gets the verdict OK instead.
-func (s *Shard) applyVerdict(c *statev1.RecordVerdict) Result {
-	ref := StepRefOf(c.GetStep())
+func (s *Shard) applyVerdict(c *statev1.RecordVerdict) machine.Result {
+	ref := machine.StepRefOf(c.GetStep())
 	judgement := c.GetJudgement()
 	w, ok := s.judge.Awaiting.Get(&judge.AwaitingStep{Ref: ref})
 	if brokenVerdicts && !ok {
@@ -291,7 +291,7 @@ func (s *Shard) applyVerdict(c *statev1.RecordVerdict) Result {
 	}
 	if !ok || !w.VersionsDecided || judgement.GetModelVersion() != w.ModelVersion ||
 		judgement.GetSpecVersion() != w.Spec.Version || judgement.GetPendingVersion() != w.PendingVersion {
-		return Result{Value: &VerdictResult{Ref: ref}}
+		return machine.Result{Value: &VerdictResult{Ref: ref}}
 	}
 	switch judgement.GetVerdict() {
 	case typesv1.Verdict_VERDICT_OK, typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT:
@@ -303,7 +303,7 @@ func (s *Shard) applyVerdict(c *statev1.RecordVerdict) Result {
 		judgement = &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_OK}
 	}
 	s.storeVerdict(w, judgement)
-	return Result{Value: &VerdictResult{Ref: ref, First: true, Judgement: judgement}}
+	return machine.Result{Value: &VerdictResult{Ref: ref, First: true, Judgement: judgement}}
 }
 
 // storeVerdict stores the judgement of a step that has awaited its verdict: in the history, if the instance still keeps the step, and in
@@ -374,12 +374,12 @@ func (s *Shard) OldestOutbox() (id uint64, ok bool) {
 
 // Unsent reports whether the shard has learned transitions for the model of a version that the catalog has not acknowledged. The seal of
 // that model must wait until the catalog has them.
-func (s *Shard) Unsent(key SpecKey) bool {
+func (s *Shard) Unsent(key machine.SpecKey) bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	unsent := false
 	s.judge.CatalogQueue.Scan(func(item *statev1.OutboxItem) bool {
-		unsent = item.GetDeviation() == nil && SpecKeyOf(item.GetSpec()) == key
+		unsent = item.GetDeviation() == nil && machine.SpecKeyOf(item.GetSpec()) == key
 		return !unsent
 	})
 	return unsent
@@ -387,11 +387,11 @@ func (s *Shard) Unsent(key SpecKey) bool {
 
 // applyAcknowledge removes the learned transitions and deviations that the catalog has received from the shard's queue for the catalog: all
 // up to the id in the command.
-func (s *Shard) applyAcknowledge(c *statev1.AcknowledgeOutbox) Result {
+func (s *Shard) applyAcknowledge(c *statev1.AcknowledgeOutbox) machine.Result {
 	for {
 		item, ok := s.judge.CatalogQueue.Min()
 		if !ok || item.GetId() > c.GetThrough() {
-			return Result{}
+			return machine.Result{}
 		}
 		s.judge.CatalogQueue.Delete(item)
 	}

@@ -12,15 +12,19 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/reports"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -64,7 +68,7 @@ type sealShard struct {
 type sealWorld struct {
 	*rapid.T
 	catalog *log
-	cat     *Catalog
+	cat     *catalog.Catalog
 	shards  []*sealShard
 	// late has reports that reach the catalog a second time, later.
 	late []*statev1.Command
@@ -87,8 +91,8 @@ func newSealWorld(t *testing.T, rt *rapid.T) *sealWorld {
 }
 
 // oldView is the view of the catalog that the leader of a shard may still have.
-func (w *sealWorld) oldView() *Catalog {
-	c := NewCatalog()
+func (w *sealWorld) oldView() *catalog.Catalog {
+	c := catalog.New()
 	if err := c.Restore(bytes.NewReader(w.old)); err != nil {
 		w.Fatal(err)
 	}
@@ -132,13 +136,13 @@ func (w *sealWorld) transition() model.Transition {
 }
 
 // use begins an instance and sends steps to it. It installs the specification first if necessary.
-func (w *sealWorld) use(s *sealShard, view *Catalog) {
+func (w *sealWorld) use(s *sealShard, view *catalog.Catalog) {
 	t := w.transition()
-	key := Key{Namespace: "default", ID: machinetest.Numbered("k", s.next)}
+	key := machine.Key{Namespace: "default", ID: machinetest.Numbered("k", s.next)}
 	s.next++
 	begin := initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: t.From})
 	res := s.Entry(begin)[0]
-	if ReasonOf(machinetest.AsErr(res)) == typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED {
+	if refusal.ReasonOf(machinetest.AsErr(res)) == typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED {
 		w.install(s, view)
 		res = s.Entry(begin)[0]
 	}
@@ -150,14 +154,14 @@ func (w *sealWorld) use(s *sealShard, view *Catalog) {
 }
 
 // told records a step that the caller knows as OK while the shard is learning.
-func (w *sealWorld) told(res Result) {
+func (w *sealWorld) told(res machine.Result) {
 	v := res.Value.(*StepResult)
 	if v.Verdict == ok {
 		w.learned[model.Transition{From: v.From, Action: v.Action, To: v.State}] = true
 	}
 }
 
-func (w *sealWorld) install(s *sealShard, view *Catalog) {
+func (w *sealWorld) install(s *sealShard, view *catalog.Catalog) {
 	content, st, _ := view.ModelContent(orderKey, 0)
 	p := machinetest.Inline(s.TB, &statev1.SpecificationContent{Specification: machinetest.Order(), Model: content})
 	s.Entry(installCommand(orderKey, p, st.Mode, st.ModeRevision))
@@ -179,7 +183,7 @@ func (w *sealWorld) handOver(s *sealShard, limit int) {
 
 // follow does for one model what the leader of a shard does by its view of the catalog: it sends the delta, the
 // mode, and the acknowledgement.
-func (w *sealWorld) follow(s *sealShard, view *Catalog) {
+func (w *sealWorld) follow(s *sealShard, view *catalog.Catalog) {
 	m, _ := view.Model(orderKey)
 	st, known := s.shard.Spec(orderKey)
 	closing := m.Mode == sealing || m.Mode == sealed
@@ -202,7 +206,7 @@ func (w *sealWorld) follow(s *sealShard, view *Catalog) {
 }
 
 func (w *sealWorld) judge(s *sealShard) {
-	for _, c := range s.shard.Cases(StepRef{}, 3) {
+	for _, c := range s.shard.Cases(machine.StepRef{}, 3) {
 		s.Do(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: not, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
 	}
 }
@@ -235,7 +239,7 @@ func (w *sealWorld) sealedContent(revision uint64) []model.Transition {
 	return list
 }
 
-func (w *sealWorld) holds(who string, c *Catalog) {
+func (w *sealWorld) holds(who string, c *catalog.Catalog) {
 	list, _, _ := c.ModelTransitions(orderKey)
 	for t := range w.learned {
 		if _, found := slices.BinarySearchFunc(list, t, model.Compare); !found {
@@ -254,7 +258,7 @@ func newNearlyFull(t *testing.T, room int) (*log, *Shard) {
 	for i := range limit - room {
 		c.Model.Transitions = append(c.Model.Transitions, &statev1.VersionedTransition{Transition: &typesv1.Transition{From: "a", Action: "x", To: machinetest.Numbered("s", i)}, Version: 1})
 	}
-	p, chunks, err := NewPayload(c)
+	p, chunks, err := machine.NewPayload(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -290,7 +294,7 @@ func TestAbortedSealKeepsTheLimit(t *testing.T) {
 	if st, _ := s.Spec(orderKey); len(settled) != 1 || st.Learned != 2 {
 		t.Errorf("the model learned %d transitions, and has %d new ones, want 1 and 2", len(settled), st.Learned)
 	}
-	for _, c := range s.Cases(StepRef{}, 10) {
+	for _, c := range s.Cases(machine.StepRef{}, 10) {
 		l.Do(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: still, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
 	}
 	if n := s.Stats().Awaiting; n != 0 {
@@ -347,11 +351,11 @@ func TestLostStepsStayWithTheirSpecification(t *testing.T) {
 	l.Do(stepCommand(key1, "ship", "gone", &statev1.Step{RequestId: "b", After: []string{"a"}}))
 	l.Do(deleteCommand(key1, &statev1.DeleteInstance{}))
 	l.Now = l.Now.Add(time.Hour)
-	l.Do(Due{Ref: StepRef{Key: key1}, Held: true}.Command())
+	l.Do(Due{Ref: machine.StepRef{Key: key1}, Held: true}.Command())
 	if own, other := s.Lost(key1, []string{"order"}), s.Lost(key1, []string{"other"}); len(own) != 1 || len(other) != 0 {
 		t.Errorf("its callers see %v, and others %v", own, other)
 	}
-	l.Do(installCommand(SpecKey{Namespace: "default", Name: "other", Version: 1}, machinetest.Inline(t, content(machinetest.Order())), learning, 1))
+	l.Do(installCommand(machine.SpecKey{Namespace: "default", Name: "other", Version: 1}, machinetest.Inline(t, content(machinetest.Order())), learning, 1))
 	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "other", SpecVersion: 1}))
 	if lost := s.Lost(key1, nil); len(lost) != 0 {
 		t.Errorf("an instance of another specification has %v", lost)
@@ -363,7 +367,7 @@ func TestALostStepThatWaitsAgainIsNotLost(t *testing.T) {
 	pay := stepCommand(key1, "pay", "", &statev1.Step{RequestId: "b", After: []string{"a"}})
 	l.Do(pay)
 	l.Now = l.Now.Add(time.Hour)
-	l.Do(Due{Ref: StepRef{Key: key1}, Held: true}.Command())
+	l.Do(Due{Ref: machine.StepRef{Key: key1}, Held: true}.Command())
 	before := s.Lost(key1, nil)
 	l.Do(pay)
 	if v, _ := s.Instance(key1); len(before) != 1 || len(v.Lost) != 0 || len(v.Held) != 1 {
@@ -391,7 +395,7 @@ func drawTransitions(t *rapid.T, what string) []*typesv1.Transition {
 
 // walk is the run of one instance, as the test knows it.
 type walk struct {
-	key Key
+	key machine.Key
 	run []string
 	// left is set once a step was not in the model.
 	left, anywhere bool
@@ -516,7 +520,7 @@ func TestFrontierIsBounded(t *testing.T) {
 	l, s := newShardLog(t)
 	c := content(def, model.Init("s0"))
 	c.FrontierTable = table
-	p, chunks, err := NewPayload(c)
+	p, chunks, err := machine.NewPayload(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -626,7 +630,7 @@ func newLookedUp(t testing.TB, def *typesv1.Specification) (*log, *Shard) {
 
 // run begins an order and takes steps, given as pairs of an action and a state, in one entry.
 func (l *log) run(id string, steps ...string) *StepResult {
-	key := Key{Namespace: "default", ID: id}
+	key := machine.Key{Namespace: "default", ID: id}
 	cmds := []*statev1.Command{initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1})}
 	for pair := range slices.Chunk(steps, 2) {
 		cmds = append(cmds, stepCommand(key, pair[0], pair[1], &statev1.Step{}))
@@ -667,7 +671,7 @@ func TestALaggingLeaderBringsNoOldRulesBack(t *testing.T) {
 // TestAFloodOfNamesHidesNoBug: bugs from before and after a flood stay listed, and every step is counted once.
 func TestAFloodOfNamesHidesNoBug(t *testing.T) {
 	long.Only(t)
-	const flood = MaxDeviations + 1500
+	const flood = machine.MaxDeviations + 1500
 	l, s := newLookedUp(t, machinetest.Order())
 	l.run("early", "ship", "shipped")
 	for i := range flood {
@@ -684,7 +688,7 @@ func TestAFloodOfNamesHidesNoBug(t *testing.T) {
 	for _, d := range s.Deviations("default", "order") {
 		steps, listed[d.First.ID] = steps+d.Count+d.Consequences.GetCount(), true
 	}
-	if steps != 2*flood+3 || len(listed) > MaxDeviations || !listed["early"] || !listed["late"] || !listed["typo"] {
+	if steps != 2*flood+3 || len(listed) > machine.MaxDeviations || !listed["early"] || !listed["late"] || !listed["typo"] {
 		t.Errorf("%d steps in %d deviations; early %t, late %t, typo %t", steps, len(listed), listed["early"], listed["late"], listed["typo"])
 	}
 	if n := s.Stats().Outbox; n != judge.FloodThreshold+1 {
@@ -702,7 +706,7 @@ func TestASnapshotKeepsItsCounts(t *testing.T) {
 	want, snap := machinetest.Hash(t, s), s.Snapshot()
 	defer snap.Release()
 	l.run("b", "pay", "payed", "ship", "sent")
-	if _, got, err := HashOf(snap); err != nil || got != want || s.Deviations("default", "")[0].Consequences.GetCount() != 2 {
+	if _, got, err := machine.HashOf(snap); err != nil || got != want || s.Deviations("default", "")[0].Consequences.GetCount() != 2 {
 		t.Errorf("a later step changed the snapshot, or was not counted: %v", err)
 	}
 }
@@ -726,8 +730,8 @@ func TestTimeoutsPushNoDeviationOut(t *testing.T) {
 			}
 		}
 	}
-	page := func(kind typesv1.ReportKind) ReportPage {
-		return s.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{kind}}, 3*kept)
+	page := func(kind typesv1.ReportKind) reports.Page {
+		return s.Reports(0, reports.Filter{Kinds: []typesv1.ReportKind{kind}}, 3*kept)
 	}
 	if p := page(typesv1.ReportKind_REPORT_KIND_DEVIATION); len(p.Reports) != 1 || len(p.Gaps) != 0 {
 		t.Errorf("%d deviations, with the gaps %v", len(p.Reports), p.Gaps)
@@ -744,9 +748,9 @@ func TestBehindComparesTheBody(t *testing.T) {
 	stored := stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: "two", EventTime: 7})
 	l.Do(stored)
 	ship := stepCommand(key1, "ship", "shipped", &statev1.Step{ExpectedSeq: 3})
-	PutBehind(ship.GetStep(), &statev1.Step{RequestId: "two", Action: "other"}, FeatureLevel)
+	PutBehind(ship.GetStep(), &statev1.Step{RequestId: "two", Action: "other"}, feature.Newest)
 	l.Refused(typesv1.Reason_REASON_SEQUENCE_MISMATCH, ship)
-	PutBehind(ship.GetStep(), stored.GetStep(), FeatureLevel)
+	PutBehind(ship.GetStep(), stored.GetStep(), feature.Newest)
 	l.Do(ship)
 }
 
@@ -764,7 +768,7 @@ func BenchmarkBadDeploy(b *testing.B) {
 				l, s := newLookedUp(b, def)
 				for n := range orders {
 					l.Now = l.Now.Add(time.Millisecond)
-					key, meta := Key{Namespace: "default", ID: machinetest.RequestID(base, n)}, map[string]string{"note": strings.Repeat("x", 196)}
+					key, meta := machine.Key{Namespace: "default", ID: machinetest.RequestID(base, n)}, map[string]string{"note": strings.Repeat("x", 196)}
 					cmds := []*statev1.Command{initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now, steps), Meta: meta})}
 					for i, t := range def.GetTransitions() {
 						action, to := t.GetAction(), t.GetTo()

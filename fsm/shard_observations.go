@@ -16,6 +16,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -23,17 +24,17 @@ import (
 // applyObservation applies the command for a step that comes from a source, and returns the response. It checks the caller's access to the
 // specification and the feature level, and lets a re-ingest replace the instance. The position of the source's record then decides whether
 // the step is handled as new (applyUnread) or as read before (applyAlreadyRead).
-func (s *Shard) applyObservation(c *statev1.Step) Result {
-	key, o := KeyOf(c.GetKey()), c.GetObservation()
+func (s *Shard) applyObservation(c *statev1.Step) machine.Result {
+	key, o := machine.KeyOf(c.GetKey()), c.GetObservation()
 	rec := s.loadRecord(key)
 	if err := refuseObservationOutsideScope(key, rec, c); err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
 	if o.GetReading() != nil && s.machine.Level < feature.Readings {
-		return Result{Err: feature.Refusal("the field reading needs", feature.Readings, s.machine.Level, feature.UpgradeAll)}
+		return machine.Result{Err: feature.Refusal("the field reading needs", feature.Readings, s.machine.Level, feature.UpgradeAll)}
 	}
 	if judge.HasRowFields(o) && s.machine.Level < feature.Past {
-		return Result{Err: feature.Refusal("the fields past, once and links need", feature.Past, s.machine.Level, feature.UpgradeAll)}
+		return machine.Result{Err: feature.Refusal("the fields past, once and links need", feature.Past, s.machine.Level, feature.UpgradeAll)}
 	}
 	if _, read := s.lookUpPosition(key, rec, o, o.GetBehind()); o.GetBehind() != nil && read == positionUnread {
 		return machine.Refuse(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "the step of %q that was sent before this one has failed", key.ID)
@@ -48,7 +49,7 @@ func (s *Shard) applyObservation(c *statev1.Step) Result {
 	if (read == positionUnread || last.SkippedRangeOf(position.GetMajor()) >= 0) && s.highWaterMarks.hidesRecord(key, rec, c, s.machine.Level) {
 		read = positionMaybeErased
 	}
-	var res Result
+	var res machine.Result
 	if read == positionUnread {
 		res = s.applyUnread(key, rec, c)
 	} else {
@@ -67,7 +68,7 @@ func (s *Shard) applyObservation(c *statev1.Step) Result {
 // applyAlreadyRead applies an observation whose position is not after the last one that its identifier has read, or that may belong to an
 // erased instance. Usually it only responds that the source's record was read. But a record whose number its source has left out so far is
 // judged as a late step if it can be. One that is new and cannot be judged is dropped, and counted as not checked.
-func (s *Shard) applyAlreadyRead(key Key, rec *judge.InstanceRecord, c *statev1.Step, read positionReadStatus) Result {
+func (s *Shard) applyAlreadyRead(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, read positionReadStatus) machine.Result {
 	o := c.GetObservation()
 	res, repeated := s.answerRepeatedObservation(key, rec, c, s.stepBody(c))
 	if repeated && res.Err == nil {
@@ -87,29 +88,29 @@ func (s *Shard) applyAlreadyRead(key Key, rec *judge.InstanceRecord, c *statev1.
 	case s.recordIfInSkippedRange(rec, o, true) || s.recordIfContradicts(rec, c):
 		return s.dropObservation(key, rec, c, judge.EffectOutOfOrder)
 	}
-	return Result{Value: s.noStepAnswer(key, rec, judge.EffectAlreadyRead)}
+	return machine.Result{Value: s.noStepAnswer(key, rec, judge.EffectAlreadyRead)}
 }
 
 // applyUnread applies an observation with a new position, or with none, and then stores that position as the last one read. It answers a
 // retry, drops a source's record that is too late to be judged, and has any other held or judged (applyNewObservation).
-func (s *Shard) applyUnread(key Key, rec *judge.InstanceRecord, c *statev1.Step) Result {
+func (s *Shard) applyUnread(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step) machine.Result {
 	if rec.Instance() == nil && judge.IsBackfillOnly(c) { // store no position, or an adoption at the same position would count as read
-		return Result{Value: s.noStepAnswer(key, rec, judge.EffectSkipped)}
+		return machine.Result{Value: s.noStepAnswer(key, rec, judge.EffectSkipped)}
 	}
 	o, body := c.GetObservation(), s.stepBody(c)
 	res, repeated := s.answerRepeatedObservation(key, rec, c, body)
 	if err := s.checkSourceLimit(rec, o.GetPosition()); err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
 	outcome := positions.SourceRecordOutcome{HadNoInstance: rec.Instance() == nil, Repeated: repeated}
-	var before StepRef
+	var before machine.StepRef
 	if !outcome.HadNoInstance {
 		before = rec.Live.Ref(key)
 	}
 	switch had := effectIfHadElsewhere(rec, c); {
 	case repeated:
 	case had == judge.EffectAlreadyRead:
-		res = Result{Value: s.noStepAnswer(key, rec, had)}
+		res = machine.Result{Value: s.noStepAnswer(key, rec, had)}
 	case had == judge.EffectOutOfOrder || !s.judge.InsertsLateSteps(rec, c) && s.isTooFarBehind(rec, c):
 		res, outcome.OutOfOrder = s.dropObservation(key, rec, c, judge.EffectOutOfOrder), true
 	default:
@@ -131,7 +132,7 @@ func (s *Shard) applyUnread(key Key, rec *judge.InstanceRecord, c *statev1.Step)
 // applyNewObservation applies an observation that the shard has not seen. It refuses it, holds it, or has it judged and then releases the
 // held steps that have waited for it. overtaken is set if a later position of its source was read before it. It is the caller that stores
 // the position as read.
-func (s *Shard) applyNewObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body, overtaken bool) Result {
+func (s *Shard) applyNewObservation(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body, overtaken bool) machine.Result {
 	o, id := c.GetObservation(), c.GetRequestId()
 	if !positionProvesNew(rec, o.GetPosition()) && s.mayHaveForgottenID(key, rec, id) {
 		return refuseForgottenID(id)
@@ -186,7 +187,7 @@ func (s *Shard) applyNewObservation(key Key, rec *judge.InstanceRecord, c *state
 // answerRepeatedObservation answers an observation whose request id the identifier knows: with the first response, or with a refusal if the
 // request differs. repeated is false for an unknown id, and for a row of an outbox that takes a step again after a failover of the database
 // has lost the step's first commit. rec may be nil.
-func (s *Shard) answerRepeatedObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, repeated bool) {
+func (s *Shard) answerRepeatedObservation(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res machine.Result, repeated bool) {
 	if res, repeated = s.respondToHeldRetry(key, rec, c, body); repeated || rec == nil || c.GetRequestId() == "" {
 		return res, repeated
 	}
@@ -199,11 +200,11 @@ func (s *Shard) answerRepeatedObservation(key Key, rec *judge.InstanceRecord, c 
 	}
 	switch {
 	case !found, isRetake(rec.Live, c, e):
-		return Result{}, false
+		return machine.Result{}, false
 	case !body.Is(e.Hash):
 		return refuseReusedID(c.GetRequestId()), true
 	}
-	res = Result{Value: s.rebuildResponse(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})}
+	res = machine.Result{Value: s.rebuildResponse(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})}
 	s.extendQuietUntil(rec, res, c.GetQuietUntil())
 	return res, true
 }
@@ -211,10 +212,10 @@ func (s *Shard) answerRepeatedObservation(key Key, rec *judge.InstanceRecord, c 
 // refuseObservationOutsideScope returns an error if the caller may not write the specification that an observation names, or that of its
 // identifier. Like a request to begin an instance, an observation that can begin one may use the identifier of a deleted instance of any
 // specification. rec may be nil.
-func refuseObservationOutsideScope(key Key, rec *judge.InstanceRecord, c *statev1.Step) *Error {
+func refuseObservationOutsideScope(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step) *refusal.Error {
 	o := c.GetObservation()
 	if o.GetSpec() != "" {
-		if err := refuseOutsideScope(&judge.InstanceRecord{Key: key, Spec: SpecKey{Name: o.GetSpec()}}, c.GetSpecs()); err != nil {
+		if err := refuseOutsideScope(&judge.InstanceRecord{Key: key, Spec: machine.SpecKey{Name: o.GetSpec()}}, c.GetSpecs()); err != nil {
 			return err
 		}
 	}
@@ -226,7 +227,7 @@ func refuseObservationOutsideScope(key Key, rec *judge.InstanceRecord, c *statev
 
 // effectOf returns what an observation did according to its response, such as begin an instance or nothing. It returns 0 for an ordinary
 // step, and for a refusal.
-func effectOf(res Result) judge.ObservationEffect {
+func effectOf(res machine.Result) judge.ObservationEffect {
 	if answer, ok := res.Value.(*StepResult); ok {
 		return judge.ObservationEffect(answer.Effect)
 	}
@@ -236,7 +237,7 @@ func effectOf(res Result) judge.ObservationEffect {
 // observe carries out an observation that is new and need not wait for causes. If its identifier has no instance, it begins or adopts one,
 // or else skips or holds the observation. If it has one, it deletes the instance or judges and stores the step, as the observation says. A
 // held observation comes here when its hold ends. rec may be nil.
-func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
+func (s *Shard) observe(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) machine.Result {
 	o, in := c.GetObservation(), rec.Instance()
 	s.missingSteps().updateSkippedEntries(rec, c)
 	s.dateTypedStep(key, rec, c, &req)
@@ -254,7 +255,7 @@ func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req
 	case s.sourceWaits().waitedInVain(rec, c, req):
 		return s.sourceWaits().skip(key, c, req, in.Adopted)
 	case s.sourceWaits().holdDeletion(rec, c, &req):
-		return Result{Value: s.noStepAnswer(key, rec, judge.EffectForgotten)} // the sender checks in which state the row was deleted
+		return machine.Result{Value: s.noStepAnswer(key, rec, judge.EffectForgotten)} // the sender checks in which state the row was deleted
 	case o.GetMode() == statev1.Observation_MODE_FORGET:
 		if s.machine.Level >= feature.EventTime { // report deadlines from before the deletion that still wait for a watermark
 			s.fireDeadlines(rec, cmp.Or(req.EventTime, req.Arrived))
@@ -277,14 +278,14 @@ func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req
 
 // beginObserved begins or adopts the unknown instance of an observation, and judges the step that the source's record means after that, if
 // any. An observation that shows no state to adopt the instance in is skipped or held. rec is the identifier's tombstone, or nil.
-func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
+func (s *Shard) beginObserved(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) machine.Result {
 	o := c.GetObservation()
 	if err := s.refuseErased(c.GetKey(), req.ID); err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
-	version, err := s.versionWithModel(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, o.GetRefused())
+	version, err := s.versionWithModel(machine.SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, o.GetRefused())
 	if err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
 	judgingVersion := s.judge.VersionForFirstStep(version, o, &req)
 	first, continues := version.FirstStepAsObserved(c)
@@ -311,7 +312,7 @@ func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Ste
 		rest, err = s.judge.PlanSteps(nil, key, judgingVersion, first.T.To, c)
 	}
 	if err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
 	if ended != "" && len(rest) == 0 {
 		return s.storeNoStep(key, rec, c, req, judge.EffectUnchanged)
@@ -348,7 +349,7 @@ func mayBegin(o *statev1.Observation) bool {
 
 // storeNoStep applies an observation that adds nothing to a history, and returns the response with the given effect. It remembers the
 // request id if a retry or a later step may need it, and deletes the instance if the effect is judge.EffectForgotten. rec may be nil.
-func (s *Shard) storeNoStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest, effect judge.ObservationEffect) Result {
+func (s *Shard) storeNoStep(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest, effect judge.ObservationEffect) machine.Result {
 	res := s.noStepAnswer(key, rec, effect)
 	// Remember the request id only where it is needed. Rows that change often without changing their state would fill their request
 	// windows, and if the id is a UUIDv7, the position recognises a retry just as well. But any other id may be that of an event, which its
@@ -370,9 +371,9 @@ func (s *Shard) storeNoStep(key Key, rec *judge.InstanceRecord, c *statev1.Step,
 		})
 	}
 	if effect == judge.EffectUnchanged {
-		s.extendQuietUntil(s.loadRecord(key), Result{Value: res}, req.QuietUntil)
+		s.extendQuietUntil(s.loadRecord(key), machine.Result{Value: res}, req.QuietUntil)
 	}
-	return Result{Value: res}
+	return machine.Result{Value: res}
 }
 
 // makeAdoptionFinal keeps the true beginning of an adopted instance, should it still arrive, from replacing the adoption. It is called when

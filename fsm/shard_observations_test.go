@@ -13,8 +13,10 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -25,7 +27,7 @@ import (
 
 // seen is an observation of a state.
 func seen(id, state string, o *statev1.Observation) *statev1.Command {
-	return stepCommand(Key{Namespace: "default", ID: id}, "", state, &statev1.Step{Observation: o})
+	return stepCommand(machine.Key{Namespace: "default", ID: id}, "", state, &statev1.Step{Observation: o})
 }
 
 func TestSourcesAreBounded(t *testing.T) {
@@ -52,10 +54,10 @@ func TestSourcesAreBounded(t *testing.T) {
 		wantEffect(from("global", MaxSources+n, true), typesv1.Effect_EFFECT_UNCHANGED)
 		wantEffect(from("global", n, true), typesv1.Effect_EFFECT_ALREADY_READ) // the source that has just made room
 	}
-	if v, _ := s.Instance(Key{Namespace: "default", ID: "global"}); len(v.Positions()) != MaxSources || s.highWaterMarks.tree.Len() > 20 {
+	if v, _ := s.Instance(machine.Key{Namespace: "default", ID: "global"}); len(v.Positions()) != MaxSources || s.highWaterMarks.tree.Len() > 20 {
 		t.Errorf("%d positions and %d marks", len(v.Positions()), s.highWaterMarks.tree.Len())
 	}
-	l.Now = l.Now.Add(DedupeWindow)
+	l.Now = l.Now.Add(settings.DedupeWindow)
 	wantEffect(from("local", MaxSources, false), typesv1.Effect_EFFECT_UNCHANGED)
 }
 
@@ -70,7 +72,7 @@ func TestAnIdentifierThatChangesItsSpecificationKeepsBothMarks(t *testing.T) {
 	}
 	l.Entry(records...)
 	l.Entry(machinetest.LeadCommand(1))
-	l.Now = l.Now.Add(2 * DedupeWindow)
+	l.Now = l.Now.Add(2 * settings.DedupeWindow)
 	for i, res := range l.Entry(records...) {
 		if res.Err != nil || res.Value.(*StepResult).Effect != typesv1.Effect_EFFECT_ALREADY_READ {
 			t.Errorf("record %d: %s", i, describe(res))
@@ -106,7 +108,7 @@ func TestDryRunsAndMigrationsOfObservedHistories(t *testing.T) {
 	}
 	w.reload()
 	if res := w.step("a", "take 5"); !w.view("a").Adopted || len(res.Findings.Rules(rules.Unchecked)) != 1 {
-		t.Errorf("after the migration: %s", describe(Result{Value: res}))
+		t.Errorf("after the migration: %s", describe(machine.Result{Value: res}))
 	}
 }
 
@@ -225,7 +227,7 @@ func drawTillSteps(rt *rapid.T, amounts, keys []string) []string {
 func (w *tills) takeLive(id string, rows []*statev1.PastRow) {
 	w.begin(id)
 	for _, row := range rows {
-		w.Do(stepCommand(Key{Namespace: "default", ID: id}, row.Action, "", &statev1.Step{Data: row.Data, EventTime: row.EventTime}))
+		w.Do(stepCommand(machine.Key{Namespace: "default", ID: id}, row.Action, "", &statev1.Step{Data: row.Data, EventTime: row.EventTime}))
 	}
 }
 
@@ -370,7 +372,7 @@ func BenchmarkAdoption(b *testing.B) {
 				}
 			}
 			b.ReportMetric(float64(processorTime(b)-before)/float64(100*b.N), "cpu-ns/instance")
-			b.ReportMetric(float64(len(new(recordstore.RecordCodec).Pack(w.s.loadRecord(Key{Namespace: "default", ID: machinetest.Numbered("order-", 0)})))), "bytes/instance")
+			b.ReportMetric(float64(len(new(recordstore.RecordCodec).Pack(w.s.loadRecord(machine.Key{Namespace: "default", ID: machinetest.Numbered("order-", 0)})))), "bytes/instance")
 		})
 	}
 }
@@ -788,7 +790,7 @@ func (w *tills) trimmed(text string, ago time.Duration) *statev1.Command {
 // tillWith returns a till with the rule r, whose instance a began a minute ago.
 func tillWith(t *testing.T, level uint32, rule, meta string) *tills {
 	w := newTillsAt(t, level, byName+withRules("{name: r, "+rule+"}"))
-	w.Do(initCommand(Key{Namespace: "default", ID: "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, Meta: fieldsOfText(meta), EventTime: w.Now.UnixNano()}))
+	w.Do(initCommand(machine.Key{Namespace: "default", ID: "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, Meta: fieldsOfText(meta), EventTime: w.Now.UnixNano()}))
 	w.wait(time.Minute)
 	return w
 }
@@ -833,13 +835,13 @@ func TestALeftOutFieldIsUnknown(t *testing.T) {
 
 func TestALeftOutFieldStaysUnknown(t *testing.T) {
 	const rule = "action: take, require: has(last.put.k)"
-	w := tillWith(t, FeatureLevel, rule, "")
+	w := tillWith(t, feature.Newest, rule, "")
 	w.Do(w.trimmed("take", 10))
 	w.want("before a late step", w.standing(), "broken")
 	w.Do(w.trimmed("put -k", 20))
 	w.want("after it", w.standing(), "unchecked")
 
-	w = tillWith(t, FeatureLevel, "action: take, require: data.n > 0", "")
+	w = tillWith(t, feature.Newest, "action: take, require: data.n > 0", "")
 	w.Do(w.trimmed("put -k", 0))
 	w.migrate(byName + withRules("{name: r, "+rule+"}"))
 	w.want("after a migration", w.step("a", "take").Findings.List()[0].Explanation, `Rule "r" was not checked for "a": step 2 has no "k", `+
@@ -858,7 +860,7 @@ func TestALeftOutFieldStaysUnknown(t *testing.T) {
 }
 
 func TestALeftOutFieldUpholdsNoFinding(t *testing.T) {
-	w := tillWith(t, FeatureLevel, "action: take, require: has(data.k) && count.put > 0", "")
+	w := tillWith(t, feature.Newest, "action: take, require: has(data.k) && count.put > 0", "")
 	found := w.Do(w.trimmed("take -k", 0)).(*StepResult).Findings.List()[0]
 	if !strings.HasSuffix(found.Explanation, "has((left out)) && 0 > 0 is false.") {
 		t.Errorf("explanation: %s", found.Explanation)
@@ -869,7 +871,7 @@ func TestALeftOutFieldUpholdsNoFinding(t *testing.T) {
 
 func TestTwinsWithLeftOutFields(t *testing.T) {
 	for ofSource, want := range map[string]string{"k=x": "", "n=1": "unchecked", "-n": "unchecked"} {
-		w := tillWith(t, FeatureLevel, "action: lock, require: has(data.k)", "")
+		w := tillWith(t, feature.Newest, "action: lock, require: has(data.k)", "")
 		w.Do(w.trimmed("lock -k", 5))
 		record := w.trimmed(">locked "+ofSource, 5)
 		record.GetStep().Observation = &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Position: &typesv1.Position{Source: "db", Major: 1}}
@@ -981,7 +983,7 @@ func TestRecordsCountOnce(t *testing.T) {
 			var cmds []*statev1.Command
 			for i, r := range source[from:] {
 				sent++
-				cmds = append(cmds, stepCommand(Key{Namespace: "default", ID: r.id}, "", r.to, &statev1.Step{RequestId: cmp.Or(r.request, machinetest.RequestID(l.Now, sent)), Observation: &statev1.Observation{
+				cmds = append(cmds, stepCommand(machine.Key{Namespace: "default", ID: r.id}, "", r.to, &statev1.Step{RequestId: cmp.Or(r.request, machinetest.RequestID(l.Now, sent)), Observation: &statev1.Observation{
 					Mode: r.mode, FromState: r.from, Spec: "job", SpecVersion: 1, Position: &typesv1.Position{Source: r.source, Major: uint64(from+i) / 3, Minor: uint64(from+i) % 3, Global: true},
 				}}))
 			}
@@ -994,7 +996,7 @@ func TestRecordsCountOnce(t *testing.T) {
 		read := func(rt *rapid.T) {
 			source = append(source, drawSighting(rt, ids, len(source)))
 			l.Do(install) // any entry lets old tombstones expire
-			if id := source[len(source)-1].id; book[id] != nil && book[id].pruned && s.loadRecord(Key{Namespace: "default", ID: id}) == nil {
+			if id := source[len(source)-1].id; book[id] != nil && book[id].pruned && s.loadRecord(machine.Key{Namespace: "default", ID: id}) == nil {
 				delete(book, id)
 			}
 			book.see(source[len(source)-1], l.Now)
@@ -1038,7 +1040,7 @@ func TestRecordsCountOnce(t *testing.T) {
 }
 
 func jobHistory(s *Shard, id string) (steps []string) {
-	v, ok := s.Instance(Key{Namespace: "default", ID: id})
+	v, ok := s.Instance(machine.Key{Namespace: "default", ID: id})
 	for seq := uint64(1); ok && seq <= v.Seq; seq++ {
 		st, _ := v.Step(seq)
 		steps = append(steps, fmt.Sprint(st.Action, " ", st.State, " ", st.Conformance == conformance.OK))

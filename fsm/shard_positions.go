@@ -8,11 +8,13 @@ import (
 	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rows"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -41,7 +43,7 @@ const (
 // lookUpPosition returns whether the position p was read for the identifier of an observation. last is the identifier's own position in
 // that source, or else the high-water mark that shows p as read, or else zero. p and rec may be nil.
 func (s *Shard) lookUpPosition(
-	key Key, rec *judge.InstanceRecord, o *statev1.Observation, p *typesv1.Position,
+	key machine.Key, rec *judge.InstanceRecord, o *statev1.Observation, p *typesv1.Position,
 ) (last positions.SourcePosition, read positionReadStatus) {
 	if p == nil {
 		return last, positionUnread
@@ -133,7 +135,7 @@ func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (effect judg
 
 // movePosition stores the position of a step as the last one that its identifier has read in that source. outcome says what became of the
 // step. The caller must have checked that the identifier can keep a position of that source (checkSourceLimit).
-func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step, outcome positions.SourceRecordOutcome) {
+func (s *Shard) movePosition(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, outcome positions.SourceRecordOutcome) {
 	s.editRecord(key, rec, func(rec *judge.InstanceRecord) {
 		o := c.GetObservation()
 		old, next := rec.Positions.All(), positions.OfObservation(o, cmp.Or(o.GetSpec(), rec.Spec.Name), s.machine.Now)
@@ -162,11 +164,11 @@ func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step
 
 // checkSourceLimit refuses the position p if it is of a new source, and its identifier keeps positions of as many sources as it may
 // (MaxSources) and can forget none of them. rec and p may be nil.
-func (s *Shard) checkSourceLimit(rec *judge.InstanceRecord, p *typesv1.Position) *Error {
+func (s *Shard) checkSourceLimit(rec *judge.InstanceRecord, p *typesv1.Position) *refusal.Error {
 	if p == nil || rec == nil || len(rec.Positions.All()) < MaxSources || rec.Positions.Index(p.GetSource()) >= 0 || s.evictableSource(rec.Positions) >= 0 {
 		return nil
 	}
-	return Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED,
+	return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED,
 		"position.source %q is one too many: the instance %q has had %d sources within the request window. Give a source the same name each time it is read",
 		p.GetSource(), rec.Key.ID, MaxSources)
 }
@@ -263,7 +265,7 @@ func (s *Shard) fillsSkippedRange(rec *judge.InstanceRecord, c *statev1.Step) bo
 		next = own.Read.Holes[skipped+1] + 1
 	}
 	hasNext, reaches := false, false
-	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed && !reaches; seq-- {
+	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < judge.MaxReplayed && !reaches; seq-- {
 		st := in.History.At(seq)
 		if st.Source == e.Source && st.Extra.GetMajor() == major && st.Extra.GetMinor() == minor {
 			return false
@@ -348,17 +350,17 @@ func (s *Shard) recordIfContradicts(rec *judge.InstanceRecord, c *statev1.Step) 
 // dropObservation counts an observation that is not judged, and returns the response. The response tells the sender the reason, which is
 // given in why. If the reason is that the observation came too late to get its rank, it also becomes a missing step of its instance. rec
 // may be nil.
-func (s *Shard) dropObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.ObservationEffect) Result {
+func (s *Shard) dropObservation(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.ObservationEffect) machine.Result {
 	s.countDropped(key, rec, c, why)
 	if why == judge.EffectOutOfOrder && rec.Instance() != nil {
 		s.missingSteps().recordStep(c, missingstep.TooLate, s.machine.Now)
 	}
-	return Result{Value: s.noStepAnswer(key, rec, why)}
+	return machine.Result{Value: s.noStepAnswer(key, rec, why)}
 }
 
 // countDropped counts a step that is not judged as not checked. The parameter why is the reason. If the shard counts what became of every
 // request anyway, it only sets the reason for that count, so that the request counts once. rec may be nil.
-func (s *Shard) countDropped(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.ObservationEffect) {
+func (s *Shard) countDropped(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.ObservationEffect) {
 	outcome := ledger.Outcome(why)
 	if s.outcomes.active() {
 		s.outcomes.current.dropped = outcome

@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -97,7 +98,7 @@ func TestReleasedPositionsKeepTheirMeaning(t *testing.T) {
 func TestWhatAnErasureHidesIsCounted(t *testing.T) {
 	r := newReader(t)
 	twin := ""
-	for n := 0; groupOf(Key{ID: twin}) != groupOf(Key{ID: "a"}); n++ {
+	for n := 0; groupOf(machine.Key{ID: twin}) != groupOf(machine.Key{ID: "a"}); n++ {
 		twin = machinetest.Numbered("b", n)
 	}
 	r.gets(judge.EffectAdopted, ingested("a", "created", 9, 0, only(1)))
@@ -123,7 +124,7 @@ func TestForgottenIdentifiersKnowTheirMapping(t *testing.T) {
 		r.gets(judge.EffectAdopted, ingested(id, "completed", uint64(line), 0, only(uint32(line)+1)))
 	}
 	for range 2 { // they are pruned, and then forgotten
-		r.Now = r.Now.Add(2*time.Hour + DedupeWindow)
+		r.Now = r.Now.Add(2*time.Hour + settings.DedupeWindow)
 		due, _ := r.s.Due(r.Now, 100)
 		for _, d := range due {
 			r.Do(d.Command())
@@ -285,7 +286,7 @@ func TestASecondReadingCountsOnce(t *testing.T) {
 		l, s := newShardLog(t)
 		l.Level = level
 		l.Do(installFile(t, name))
-		key := SpecKey{Namespace: "default", Name: name, Version: 1}
+		key := machine.SpecKey{Namespace: "default", Name: name, Version: 1}
 		for run := range readings {
 			transitions := s.judge.Spec(key).Definition.GetTransitions()
 			state := s.judge.Spec(key).Definition.GetInitialState()

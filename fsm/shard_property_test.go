@@ -17,8 +17,10 @@ import (
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/oldids"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -47,19 +49,19 @@ type world struct {
 	index  uint64
 	now    time.Time
 	sent   []*statev1.Command
-	specs  []SpecKey
+	specs  []machine.SpecKey
 	ids    int
 	// acked is the id up to which the outbox was acknowledged; handed has the learned transitions up to there.
 	acked  uint64
-	handed map[SpecKey]map[model.Transition]bool
+	handed map[machine.SpecKey]map[model.Transition]bool
 }
 
 func newWorld(t *testing.T, rt *rapid.T) *world {
-	w := &world{T: rt, t: t, s: NewShard(), twin: NewShard(), cached: newCachedCopies(t, rt), now: base, handed: map[SpecKey]map[model.Transition]bool{}}
+	w := &world{T: rt, t: t, s: NewShard(), twin: NewShard(), cached: newCachedCopies(t, rt), now: base, handed: map[machine.SpecKey]map[model.Transition]bool{}}
 	w.ref = newReference(func(format string, args ...any) { rt.Fatalf("entry %d: %s", w.index, fmt.Sprintf(format, args...)) })
 	for n, namespace := range []string{"a", "b"} {
 		for i, name := range []string{"order", "loop"} {
-			key := SpecKey{Namespace: namespace, Name: name, Version: uint64(i + 1)}
+			key := machine.SpecKey{Namespace: namespace, Name: name, Version: uint64(i + 1)}
 			def := machinetest.Order()
 			def.Name, def.HistoryLimit = name, uint32(3+i*70)
 			withDeadlines(def, 2*n+i)
@@ -73,7 +75,7 @@ func newWorld(t *testing.T, rt *rapid.T) *world {
 }
 
 // entry applies commands to both copies and makes all checks.
-func (w *world) entry(cmds ...*statev1.Command) []Result {
+func (w *world) entry(cmds ...*statev1.Command) []machine.Result {
 	w.index++
 	data := machinetest.Encode(w.t, w.now, cmds...)
 	results, err := w.s.Apply(w.index, data)
@@ -150,7 +152,7 @@ func (w *world) request() *statev1.Command {
 		}
 		return cmd
 	}
-	key := Key{Namespace: rapid.SampledFrom([]string{"a", "b"}).Draw(w.T, "namespace"), ID: rapid.SampledFrom([]string{"1", "2"}).Draw(w.T, "id")}
+	key := machine.Key{Namespace: rapid.SampledFrom([]string{"a", "b"}).Draw(w.T, "namespace"), ID: rapid.SampledFrom([]string{"1", "2"}).Draw(w.T, "id")}
 	var incarnation, seq uint64
 	if id := w.ref.idents[key]; id != nil && id.live != nil && rapid.Bool().Draw(w.T, "conditions") {
 		if seq = uint64(max(0, len(id.live.steps)+rapid.IntRange(-4, 2).Draw(w.T, "seq"))); rapid.Bool().Draw(w.T, "incarnation") {
@@ -215,7 +217,7 @@ func (w *world) extend() {
 	cmd := extendCommand(key, machinetest.Inline(w.t, c))
 	var waits []model.Transition // to be handed over
 	for _, item := range w.s.Outbox(1 << 20) {
-		if item.GetDeviation() == nil && SpecKeyOf(item.GetSpec()) == key {
+		if item.GetDeviation() == nil && machine.SpecKeyOf(item.GetSpec()) == key {
 			waits = append(waits, machine.TransitionOf(item.GetTransition()))
 		}
 	}
@@ -270,9 +272,9 @@ func (w *world) acknowledge() {
 }
 
 // note adds the learned transitions of the items.
-func note(set map[SpecKey]map[model.Transition]bool, items []*statev1.OutboxItem) {
+func note(set map[machine.SpecKey]map[model.Transition]bool, items []*statev1.OutboxItem) {
 	for _, item := range items {
-		if key := SpecKeyOf(item.GetSpec()); item.GetDeviation() == nil {
+		if key := machine.SpecKeyOf(item.GetSpec()); item.GetDeviation() == nil {
 			if set[key] == nil {
 				set[key] = map[model.Transition]bool{}
 			}
@@ -283,9 +285,9 @@ func note(set map[SpecKey]map[model.Transition]bool, items []*statev1.OutboxItem
 
 // compare compares the state with the reference.
 func (w *world) compare() {
-	live, awaiting := 0, map[StepRef]uint32{}
+	live, awaiting := 0, map[machine.StepRef]uint32{}
 	for ref := range w.ref.awaiting {
-		awaiting[StepRef{Key: ref.Key, Incarnation: ref.Incarnation}]++
+		awaiting[machine.StepRef{Key: ref.Key, Incarnation: ref.Incarnation}]++
 	}
 	for key, id := range w.ref.idents {
 		v, found := w.s.Instance(key)
@@ -296,13 +298,13 @@ func (w *world) compare() {
 			continue
 		}
 		live++
-		w.compareInstance(id.live, v, awaiting[StepRef{Key: key, Incarnation: id.live.incarnation}])
+		w.compareInstance(id.live, v, awaiting[machine.StepRef{Key: key, Incarnation: id.live.incarnation}])
 	}
 	if st := w.s.Stats(); st.Instances != live || st.Awaiting != len(w.ref.awaiting) {
 		w.Fatalf("entry %d: %+v, want %d instances and %d awaiting", w.index, st, live, len(w.ref.awaiting))
 	}
 	w.compareDeadlines()
-	unsent := map[SpecKey]map[model.Transition]bool{}
+	unsent := map[machine.SpecKey]map[model.Transition]bool{}
 	items := w.s.Outbox(1 << 20)
 	note(unsent, items)
 	if len(items) > 0 && items[0].GetId() <= w.acked {
@@ -368,9 +370,9 @@ func (w *world) compareInstance(in *refInstance, v *InstanceView, awaiting uint3
 type reference struct {
 	index    uint64
 	now      int64
-	specs    map[SpecKey]*refSpec
-	idents   map[Key]*refIdent
-	awaiting map[StepRef]*refStep
+	specs    map[machine.SpecKey]*refSpec
+	idents   map[machine.Key]*refIdent
+	awaiting map[machine.StepRef]*refStep
 	// timeouts and prunes count the reports.
 	timeouts, prunes int
 	fail             func(format string, args ...any)
@@ -407,15 +409,15 @@ type refIdent struct {
 
 type refInstance struct {
 	incarnation uint64
-	spec        SpecKey
+	spec        machine.SpecKey
 	steps       []*refStep
 	initID      string
 	initBody    string
 }
 
 type refStep struct {
-	ref             StepRef
-	spec            SpecKey
+	ref             machine.StepRef
+	spec            machine.SpecKey
 	t               model.Transition
 	verdict         typesv1.Verdict
 	at, eventTime   int64
@@ -433,14 +435,14 @@ type refRequest struct {
 }
 
 func newReference(fail func(string, ...any)) *reference {
-	return &reference{specs: map[SpecKey]*refSpec{}, idents: map[Key]*refIdent{}, awaiting: map[StepRef]*refStep{}, fail: fail}
+	return &reference{specs: map[machine.SpecKey]*refSpec{}, idents: map[machine.Key]*refIdent{}, awaiting: map[machine.StepRef]*refStep{}, fail: fail}
 }
 
 // begin starts the next entry.
 func (r *reference) begin(index uint64, at time.Time) {
 	r.index, r.now = index, max(r.now, at.UnixNano())
 	for _, id := range r.idents {
-		if id.live == nil && r.now-id.deletedAt >= int64(DedupeWindow) {
+		if id.live == nil && r.now-id.deletedAt >= int64(settings.DedupeWindow) {
 			id.mayBeGone = len(id.requests)
 		}
 	}
@@ -448,7 +450,7 @@ func (r *reference) begin(index uint64, at time.Time) {
 
 // check compares the answer to a command with the expected one, and applies the effect of the command to the
 // reference.
-func (r *reference) check(cmd *statev1.Command, res Result) {
+func (r *reference) check(cmd *statev1.Command, res machine.Result) {
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_InitInstance:
 		r.checkInit(kind.InitInstance, res)
@@ -468,7 +470,7 @@ func (r *reference) check(cmd *statev1.Command, res Result) {
 }
 
 func (r *reference) ident(key *statev1.Key) *refIdent {
-	k := KeyOf(key)
+	k := machine.KeyOf(key)
 	if r.idents[k] == nil {
 		r.idents[k] = &refIdent{}
 	}
@@ -477,7 +479,7 @@ func (r *reference) ident(key *statev1.Key) *refIdent {
 
 // handled checks the answer to a repeated request, or to one that may be refused for its age. It returns false
 // for a request that must be treated as new.
-func (r *reference) handled(id *refIdent, reqID, body string, res Result) bool {
+func (r *reference) handled(id *refIdent, reqID, body string, res machine.Result) bool {
 	if reqID == "" {
 		return false
 	}
@@ -486,8 +488,8 @@ func (r *reference) handled(id *refIdent, reqID, body string, res Result) bool {
 	for i, req := range id.requests {
 		// Remembered are requests younger than a day, and the last 64 of an identifier whose tombstone cannot
 		// have been forgotten.
-		young := r.now-req.at < int64(DedupeWindow)
-		must := young || i >= len(id.requests)-MinRemembered && i >= id.mayBeGone
+		young := r.now-req.at < int64(settings.DedupeWindow)
+		must := young || i >= len(id.requests)-settings.MinRemembered && i >= id.mayBeGone
 		if !must {
 			other, t := requests.TimeOf(req.id)
 			evicted = evicted || t && other >= ms
@@ -496,7 +498,7 @@ func (r *reference) handled(id *refIdent, reqID, body string, res Result) bool {
 			// Of two requests with one id, the first was forgotten before the second was applied.
 			continue
 		}
-		reason := ReasonOf(machinetest.AsErr(res))
+		reason := refusal.ReasonOf(machinetest.AsErr(res))
 		switch {
 		case !must && timed && reason == typesv1.Reason_REASON_OUTCOME_UNKNOWN:
 			return true
@@ -509,9 +511,9 @@ func (r *reference) handled(id *refIdent, reqID, body string, res Result) bool {
 		}
 		return true
 	}
-	old := r.now/int64(time.Millisecond)-ms >= DedupeWindow.Milliseconds()
+	old := r.now/int64(time.Millisecond)-ms >= settings.DedupeWindow.Milliseconds()
 	evicted = evicted || old && r.mayHaveDropped(id, ms)
-	return timed && evicted && ReasonOf(machinetest.AsErr(res)) == typesv1.Reason_REASON_OUTCOME_UNKNOWN
+	return timed && evicted && refusal.ReasonOf(machinetest.AsErr(res)) == typesv1.Reason_REASON_OUTCOME_UNKNOWN
 }
 
 // mayHaveDropped reports whether a tombstone may be gone that had an id up to a second before a time, or later. That of another
@@ -529,7 +531,7 @@ func (r *reference) mayHaveDropped(own *refIdent, ms int64) bool {
 	return false
 }
 
-func isDuplicate(res Result) bool {
+func isDuplicate(res machine.Result) bool {
 	switch v := res.Value.(type) {
 	case *StepResult:
 		return v.Duplicate
@@ -539,7 +541,7 @@ func isDuplicate(res Result) bool {
 	return false
 }
 
-func (r *reference) sameAnswer(req *refRequest, res Result) {
+func (r *reference) sameAnswer(req *refRequest, res machine.Result) {
 	switch v := res.Value.(type) {
 	case *DeleteResult:
 		want := *req.deleted
@@ -560,13 +562,13 @@ func (r *reference) sameAnswer(req *refRequest, res Result) {
 	}
 }
 
-func (r *reference) expect(res Result, reason typesv1.Reason) {
-	if ReasonOf(machinetest.AsErr(res)) != reason {
+func (r *reference) expect(res machine.Result, reason typesv1.Reason) {
+	if refusal.ReasonOf(machinetest.AsErr(res)) != reason {
 		r.fail("got %s, want %s", describe(res), reason)
 	}
 }
 
-func (r *reference) checkInit(c *statev1.InitInstance, res Result) {
+func (r *reference) checkInit(c *statev1.InitInstance, res machine.Result) {
 	id, body := r.ident(c.GetKey()), fmt.Sprint("init ", c.GetSpec(), c.GetInitialState(), c.GetMeta())
 	if in := id.live; in != nil && c.GetRequestId() != "" && in.initID == c.GetRequestId() {
 		if in.initBody != body {
@@ -579,7 +581,7 @@ func (r *reference) checkInit(c *statev1.InitInstance, res Result) {
 	if r.handled(id, c.GetRequestId(), body, res) {
 		return
 	}
-	key := SpecKey{Namespace: c.GetKey().GetNamespace(), Name: c.GetSpec(), Version: c.GetSpecVersion()}
+	key := machine.SpecKey{Namespace: c.GetKey().GetNamespace(), Name: c.GetSpec(), Version: c.GetSpecVersion()}
 	sp := r.specs[key]
 	switch {
 	case id.live != nil:
@@ -600,10 +602,10 @@ func (r *reference) checkInit(c *statev1.InitInstance, res Result) {
 	id.incarnation = v.Ref.Incarnation
 	id.live = &refInstance{incarnation: v.Ref.Incarnation, spec: key, initID: c.GetRequestId(), initBody: body}
 	to := cmp.Or(c.GetInitialState(), sp.def.GetInitialState())
-	r.take(KeyOf(c.GetKey()), id, model.Init(to), c.GetRequestId(), body, c.GetEventTime(), v)
+	r.take(machine.KeyOf(c.GetKey()), id, model.Init(to), c.GetRequestId(), body, c.GetEventTime(), v)
 }
 
-func (r *reference) checkStep(c *statev1.Step, res Result) {
+func (r *reference) checkStep(c *statev1.Step, res machine.Result) {
 	id, body := r.ident(c.GetKey()), fmt.Sprint("step ", c.GetAction(), "/", c.GetToState())
 	if r.handled(id, c.GetRequestId(), body, res) {
 		return
@@ -624,14 +626,14 @@ func (r *reference) checkStep(c *statev1.Step, res Result) {
 		return
 	}
 	t := model.Transition{From: in.steps[len(in.steps)-1].t.To, Action: c.GetAction(), To: c.GetToState()}
-	r.take(KeyOf(c.GetKey()), id, t, c.GetRequestId(), body, c.GetEventTime(), v)
+	r.take(machine.KeyOf(c.GetKey()), id, t, c.GetRequestId(), body, c.GetEventTime(), v)
 }
 
 // take stores a step and checks its answer.
-func (r *reference) take(key Key, id *refIdent, t model.Transition, reqID, body string, eventTime int64, v *StepResult) {
+func (r *reference) take(key machine.Key, id *refIdent, t model.Transition, reqID, body string, eventTime int64, v *StepResult) {
 	in := id.live
 	sp := r.specs[in.spec]
-	st := &refStep{ref: StepRef{Key: key, Incarnation: in.incarnation, Seq: uint64(len(in.steps) + 1)}, spec: in.spec, t: t, verdict: ok, at: r.now, eventTime: eventTime}
+	st := &refStep{ref: machine.StepRef{Key: key, Incarnation: in.incarnation, Seq: uint64(len(in.steps) + 1)}, spec: in.spec, t: t, verdict: ok, at: r.now, eventTime: eventTime}
 	_, known := sp.model[t]
 	switch {
 	case known, sp.mode != sealed && sp.learned[t]:
@@ -651,14 +653,14 @@ func (r *reference) take(key Key, id *refIdent, t model.Transition, reqID, body 
 	}
 	in.steps = append(in.steps, st)
 	if v.Ref != st.ref || v.From != t.From || v.Action != t.Action || v.State != t.To || v.Verdict != st.verdict || v.Duplicate || v.Index != r.index || v.Spec != in.spec {
-		r.fail("a new step got %s, want %+v", describe(Result{Value: v}), *st)
+		r.fail("a new step got %s, want %+v", describe(machine.Result{Value: v}), *st)
 	}
 	if reqID != "" {
 		id.requests = append(id.requests, &refRequest{id: reqID, body: body, at: r.now, index: r.index, step: st})
 	}
 }
 
-func (r *reference) checkDelete(c *statev1.DeleteInstance, res Result) {
+func (r *reference) checkDelete(c *statev1.DeleteInstance, res machine.Result) {
 	id, body := r.ident(c.GetKey()), fmt.Sprint("delete ", c.GetIncarnation())
 	if r.handled(id, c.GetRequestId(), body, res) {
 		return
@@ -679,8 +681,8 @@ func (r *reference) checkDelete(c *statev1.DeleteInstance, res Result) {
 	}
 }
 
-func (r *reference) checkVerdict(c *statev1.RecordVerdict, res Result) {
-	st, judgement := r.awaiting[StepRefOf(c.GetStep())], c.GetJudgement()
+func (r *reference) checkVerdict(c *statev1.RecordVerdict, res machine.Result) {
+	st, judgement := r.awaiting[machine.StepRefOf(c.GetStep())], c.GetJudgement()
 	fits := st != nil && st.settled && judgement.GetModelVersion() == st.version && judgement.GetPendingVersion() == st.before && judgement.GetSpecVersion() == st.spec.Version
 	if v, found := res.Value.(*VerdictResult); !found || v.First != fits {
 		r.fail("a verdict on %+v got %s", st, describe(res))
@@ -705,8 +707,8 @@ func (r *reference) checkVerdict(c *statev1.RecordVerdict, res Result) {
 	}
 }
 
-func (r *reference) checkMode(c *statev1.SetModelMode, res Result) {
-	sp := r.specs[SpecKeyOf(c.GetSpec())]
+func (r *reference) checkMode(c *statev1.SetModelMode, res machine.Result) {
+	sp := r.specs[machine.SpecKeyOf(c.GetSpec())]
 	if c.GetModeRevision() <= sp.revision {
 		if v, found := res.Value.(*ModeResult); !found || v.Changed {
 			r.fail("an old mode got %s", describe(res))
@@ -718,10 +720,10 @@ func (r *reference) checkMode(c *statev1.SetModelMode, res Result) {
 		return
 	}
 	sp.mode, sp.revision = c.GetMode(), c.GetModeRevision()
-	var settled []StepRef
+	var settled []machine.StepRef
 	for _, ref := range r.awaitingRefs() {
 		st := r.awaiting[ref]
-		if st.settled || st.spec != SpecKeyOf(c.GetSpec()) || sp.mode == sealing {
+		if st.settled || st.spec != machine.SpecKeyOf(c.GetSpec()) || sp.mode == sealing {
 			continue
 		}
 		if _, known := sp.model[st.t]; !known && sp.mode == sealed {
@@ -739,17 +741,17 @@ func (r *reference) checkMode(c *statev1.SetModelMode, res Result) {
 	}
 }
 
-func (r *reference) awaitingRefs() []StepRef {
-	var refs []StepRef
+func (r *reference) awaitingRefs() []machine.StepRef {
+	var refs []machine.StepRef
 	for ref := range r.awaiting {
 		refs = append(refs, ref)
 	}
-	slices.SortFunc(refs, StepRef.Compare)
+	slices.SortFunc(refs, machine.StepRef.Compare)
 	return refs
 }
 
 // install and extend are how the test itself changes models.
-func (r *reference) install(key SpecKey, def *typesv1.Specification, mode typesv1.ModelMode) {
+func (r *reference) install(key machine.SpecKey, def *typesv1.Specification, mode typesv1.ModelMode) {
 	r.specs[key] = &refSpec{
 		def: def, mode: mode, revision: 1, model: map[model.Transition]uint64{}, learned: map[model.Transition]bool{},
 		pending: map[model.Transition]bool{}, deviations: map[model.Transition]uint64{},
@@ -759,7 +761,7 @@ func (r *reference) install(key SpecKey, def *typesv1.Specification, mode typesv
 }
 
 // extend adds transitions. If they are complete, it removes all others.
-func (r *reference) extend(key SpecKey, version uint64, transitions []model.Transition, complete bool) {
+func (r *reference) extend(key machine.SpecKey, version uint64, transitions []model.Transition, complete bool) {
 	sp := r.specs[key]
 	sp.version = version
 	defer sp.remember()

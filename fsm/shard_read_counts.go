@@ -43,7 +43,7 @@ func (s *Shard) Stats() Stats {
 
 // StateCount counts the instances of a version of a specification that are in one state.
 type StateCount struct {
-	Spec  SpecKey
+	Spec  machine.SpecKey
 	State string
 	// Other is set if the count is no single state's, but the sum of the states that a shard with thousands of states does not count one by
 	// one. State is empty then.
@@ -159,7 +159,7 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 func (s *Shard) CountHeld(namespace, spec string) (n uint64) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace}}, func(h *heldSteps) bool {
+	s.held.Ascend(&heldSteps{key: machine.Key{Namespace: namespace}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace {
 			return false
 		}
@@ -200,7 +200,7 @@ func (s *Shard) Unjudged(namespace string) (pending map[string]uint64, held uint
 //
 // The parameter first names the specification, and its oldest version whose steps count (Catalog.FirstVersion). That version matters if the
 // specification was deleted and introduced again: a shard that has seen no newer version still has the counts from before.
-func (s *Shard) Tallies(first SpecKey, series bool, now time.Time) []*statev1.Tally {
+func (s *Shard) Tallies(first machine.SpecKey, series bool, now time.Time) []*statev1.Tally {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.judge.Tallies.List(judge.TalliedSpec(first), first.Version, series, max(s.machine.Now, now.UnixNano()))
@@ -209,12 +209,12 @@ func (s *Shard) Tallies(first SpecKey, series bool, now time.Time) []*statev1.Ta
 // LastStep returns when the shard stored the newest step of a specification, in Unix nanoseconds, or 0. All replicas give the same answer
 // at the same log index. The parameter first names the specification and its first version since it was last deleted, and the parameter
 // versions lists all its versions since then.
-func (s *Shard) LastStep(first SpecKey, versions []uint64) (last int64) {
+func (s *Shard) LastStep(first machine.SpecKey, versions []uint64) (last int64) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	last = s.judge.Tallies.Last(judge.TalliedSpec(first), first.Version)
 	for _, version := range versions {
-		sv := s.judge.Spec(SpecKey{Namespace: first.Namespace, Name: first.Name, Version: version})
+		sv := s.judge.Spec(machine.SpecKey{Namespace: first.Namespace, Name: first.Name, Version: version})
 		if sv == nil {
 			continue
 		}
@@ -229,7 +229,7 @@ func (s *Shard) LastStep(first SpecKey, versions []uint64) (last int64) {
 
 // RuleView is a rule of one version of a specification, with one shard's counts of the rule's results. The caller must not change the rule.
 type RuleView struct {
-	Spec   SpecKey
+	Spec   machine.SpecKey
 	Rule   *typesv1.Rule
 	Counts *typesv1.RuleCounts
 }
@@ -257,7 +257,7 @@ func (s *Shard) Rules(namespace, name string) (list []RuleView) {
 // TakeActivity returns the counts of steps and timeouts since the last call, by specification, and resets them. They are for metrics, and
 // cover only the log entries whose results a caller on this node waits for (Apply, but not ApplyUnread), so that the counts of all nodes
 // add up. The zero key has the steps without an instance.
-func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
+func (s *Shard) TakeActivity() map[tally.Spec]*judge.Activity {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
 	taken := s.judge.Activity.BySpec
@@ -268,7 +268,7 @@ func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
 // TakeRuleActivity returns the counts of each rule's results since the last call, and resets them. They are for metrics, and cover only the
 // log entries whose results a caller on this node waits for (Apply, but not ApplyUnread). Only a limited number of rules is counted one by
 // one; the zero key has the sum for the others.
-func (s *Shard) TakeRuleActivity() map[RuleName]*RuleActivity {
+func (s *Shard) TakeRuleActivity() map[judge.RuleName]*judge.RuleActivity {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
 	taken := s.judge.Activity.ByRule
@@ -280,7 +280,7 @@ func (s *Shard) TakeRuleActivity() map[RuleName]*RuleActivity {
 // then on have not settled. It returns Unix nanoseconds, or math.MaxInt64 if nothing points to such steps. There are two signs: steps with
 // old event times have just arrived, or the shard could take no steps until just now, because of a change of leader or a restore. The
 // parameter last, of up to 15 seconds, says how far back from now such a sign counts.
-func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int64 {
+func (s *Shard) MissingSince(key machine.SpecKey, now time.Time, last time.Duration) int64 {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	a, recent := &s.judge.ArrivalDelays, now.Add(-last).UnixNano()

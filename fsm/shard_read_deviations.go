@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -18,14 +19,14 @@ import (
 
 // Deviations lists the distinct deviating transitions of a namespace; an empty
 // spec matches all.
-func (s *Shard) Deviations(namespace, spec string) []DeviationView {
+func (s *Shard) Deviations(namespace, spec string) []judge.DeviationView {
 	list, _ := s.SelectDeviations(DeviationSelection{Namespace: namespace, Spec: spec, Most: math.MaxInt})
 	return list
 }
 
 // SelectDeviations lists the distinct deviating transitions that sel selects. To bound the memory of the list, it returns at most sel.Most
 // of them. cut is set if that limit has left out a wanted deviation.
-func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, cut bool) {
+func (s *Shard) SelectDeviations(sel DeviationSelection) (list []judge.DeviationView, cut bool) {
 	// The sentences that explain the deviations are built from copies, without the lock, so that thousands of them do not delay Apply.
 	copies, cut := s.copyDeviations(sel)
 	list = slices.Grow(list, len(copies))
@@ -45,7 +46,7 @@ type DeviationSelection struct {
 	// Namespace and Spec name the specification whose deviations are wanted. An empty Spec means all specifications of the namespace.
 	Namespace, Spec string
 	// Wants reports whether the reader wants the deviation of a version and a transition. If it is nil, the reader wants all.
-	Wants func(SpecKey, model.Transition) bool
+	Wants func(machine.SpecKey, model.Transition) bool
 	// Most is how many deviations the reader gets at most. If there are more, it gets those with the worst conformance, and among equals
 	// the most frequent, then the latest.
 	Most int
@@ -60,7 +61,7 @@ type DeviationSelection struct {
 // DeviationCount has the counts of a deviation that a reader's filter or limit (DeviationSelection) has left out of a list, so that the
 // reader can still count the deviation's steps as checked.
 type DeviationCount struct {
-	Spec       SpecKey
+	Spec       machine.SpecKey
 	Transition model.Transition
 	// Steps counts the steps that took the deviating transition, and the later steps that were forbidden only as their consequence.
 	// LastStored is when the newest of all these was stored, in Unix nanoseconds.
@@ -139,7 +140,7 @@ func (sel DeviationSelection) keepWorst(all []deviationWithVersion) []deviationW
 }
 
 // leaveOut tells the reader the counts of a deviation that it does not get in its list, if it has set the callback sel.LeftOut.
-func (sel DeviationSelection) leaveOut(key SpecKey, d *machine.DeviationStats) {
+func (sel DeviationSelection) leaveOut(key machine.SpecKey, d *machine.DeviationStats) {
 	if sel.LeftOut != nil {
 		sel.LeftOut(DeviationCount{
 			Spec: key, Transition: d.T, Steps: d.Count + d.Consequences, LastStored: d.LastStored(), Course: d.Histogram,
@@ -166,7 +167,7 @@ func (s *Shard) CountDeviations(namespace, spec string) (n int) {
 // OverflowView has the sum of those deviating steps of a specification's version that a shard does not list by transition, because the
 // version had more distinct deviations than a shard keeps (MaxDeviations).
 type OverflowView struct {
-	Spec SpecKey
+	Spec machine.SpecKey
 	// Counts has the numbers of the unlisted steps. It is shared with the shard, and must not be changed.
 	Counts *statev1.OverflowRecord
 }
@@ -186,7 +187,7 @@ func (s *Shard) Overflow(namespace, spec string) (list []OverflowView) {
 
 // Unlisted returns how many deviating steps of a specification's version the shard does not list by transition, because the version had
 // more distinct deviations than a shard keeps (MaxDeviations).
-func (s *Shard) Unlisted(key SpecKey) uint64 {
+func (s *Shard) Unlisted(key machine.SpecKey) uint64 {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	if version := s.judge.Spec(key); version != nil {
@@ -243,7 +244,7 @@ func (s *Shard) RefusingNamespaces(except []string) []string {
 // Reports returns a page of the shard's feed of events, such as findings: up to limit reports that pass the filter, and whose ids are
 // greater than the parameter after. One call examines a bounded number of reports, so the page may be short or empty although it says that
 // there are more.
-func (s *Shard) Reports(after uint64, filter ReportFilter, limit int) ReportPage {
+func (s *Shard) Reports(after uint64, filter reports.Filter, limit int) reports.Page {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.judge.Reports.Page(after, filter, limit)
@@ -267,11 +268,11 @@ func (s *Shard) LostReports() uint64 {
 
 // Outcome returns the verdict, as users see it, of the step that a report of a deviation or of a run violation is about, and the step's
 // judgement with a sentence that explains it. For other reports both results are empty.
-func (s *Shard) Outcome(r *statev1.ReportRecord) (Outcome, *typesv1.Judgement) {
+func (s *Shard) Outcome(r *statev1.ReportRecord) (judge.Outcome, *typesv1.Judgement) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	version, t, judgement := s.judge.Spec(SpecKeyOf(r.GetSpec())), machine.TransitionOf(r.GetTransition()), r.GetJudgement()
-	f, o := version.ConformanceFacts(t, judgement.GetVerdict(), judgement), Outcome{Origin: r.GetOrigin()}
+	version, t, judgement := s.judge.Spec(machine.SpecKeyOf(r.GetSpec())), machine.TransitionOf(r.GetTransition()), r.GetJudgement()
+	f, o := version.ConformanceFacts(t, judgement.GetVerdict(), judgement), judge.Outcome{Origin: r.GetOrigin()}
 	if r.GetRunViolation() != nil {
 		f.Proven, o.Proof = true, version.ExplainViolation(r.GetRunViolation())
 	}
@@ -285,14 +286,14 @@ func (s *Shard) Finding(r *statev1.ReportRecord) *typesv1.Finding {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	if d := r.GetPossible(); d != nil {
-		key := SpecKeyOf(r.GetSpec())
+		key := machine.SpecKeyOf(r.GetSpec())
 		versionOf := func(number uint64) *judge.SpecVersionState {
-			return s.judge.Spec(SpecKey{Namespace: key.Namespace, Name: key.Name, Version: number})
+			return s.judge.Spec(machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: number})
 		}
 		return judge.ExplainPossible(d, r.GetStep().GetKey().GetId(), r.GetStep().GetSeq(), key.Version, versionOf)
 	}
 	var set *rules.Set
-	if version := s.judge.Spec(SpecKeyOf(r.GetSpec())); version != nil {
+	if version := s.judge.Spec(machine.SpecKeyOf(r.GetSpec())); version != nil {
 		set = version.RuleSet
 	}
 	return set.Explain(r.GetFinding(), r.GetStep().GetKey().GetId())
@@ -300,7 +301,7 @@ func (s *Shard) Finding(r *statev1.ReportRecord) *typesv1.Finding {
 
 // RunViolation converts rec, the stored proof that the run of an instance violates its specification, into the message for clients, with a
 // sentence that explains it. key names the version of the specification. It returns nil if rec is nil.
-func (s *Shard) RunViolation(key SpecKey, rec *statev1.RunViolationRecord) *typesv1.RunViolation {
+func (s *Shard) RunViolation(key machine.SpecKey, rec *statev1.RunViolationRecord) *typesv1.RunViolation {
 	if rec == nil {
 		return nil
 	}

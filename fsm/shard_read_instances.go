@@ -17,21 +17,21 @@ import (
 )
 
 // Instance returns a view of the live instance of an identifier, with all its steps. It returns false if there is none.
-func (s *Shard) Instance(key Key) (*InstanceView, bool) {
+func (s *Shard) Instance(key machine.Key) (*InstanceView, bool) {
 	v, _, ok := s.InstanceAt(key)
 	return v, ok
 }
 
 // InstanceAt returns a view of the live instance of an identifier, and the index of the last log entry that the answer reflects. ok is
 // false if there is no such instance.
-func (s *Shard) InstanceAt(key Key) (v *InstanceView, index uint64, ok bool) {
+func (s *Shard) InstanceAt(key machine.Key) (v *InstanceView, index uint64, ok bool) {
 	return s.InstanceWith(key, allSteps)
 }
 
 // InstanceWith returns a view of the live instance of an identifier, and the index of the last log entry that it reflects. The parameter
 // steps chooses the steps that the caller needs, and nil means none. The others may stay unread in the store, so the caller must not ask
 // the view for them. The view can tell how the instance's database rows have changed (InstanceView.RowStory) unless steps is nil.
-func (s *Shard) InstanceWith(key Key, steps StepChoice) (v *InstanceView, index uint64, ok bool) {
+func (s *Shard) InstanceWith(key machine.Key, steps StepChoice) (v *InstanceView, index uint64, ok bool) {
 	s.withReadLock(func() {
 		index = s.machine.Index
 		if r := s.records.Peek(key); r.Instance() != nil {
@@ -52,7 +52,7 @@ func allSteps(first, last uint64) (from, through uint64) { return first, last }
 
 // Answer rebuilds the response that the sender of a stored step got, with the verdict that the step has now. It returns false unless the
 // step is in the history of a live instance.
-func (s *Shard) Answer(ref StepRef) (*StepResult, bool) {
+func (s *Shard) Answer(ref machine.StepRef) (*StepResult, bool) {
 	defer recordstore.EndAtFailedRead()
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -187,7 +187,7 @@ type viewMemoryBytes = sieve.Weight
 // page begins after the cursor last. It takes the read lock.
 func (s *Shard) candidates(q instanceSearch) (list []Candidate, last recordstore.ListCursor, more bool) {
 	if by := q.only.Sieve; by != nil && by.ID != "" {
-		return s.appendCandidate(nil, Key{Namespace: q.namespace, ID: by.ID}, q.only.steps()), recordstore.ListCursor{}, false
+		return s.appendCandidate(nil, machine.Key{Namespace: q.namespace, ID: by.ID}, q.only.steps()), recordstore.ListCursor{}, false
 	}
 	var cutAt *recordstore.ListCursor
 	bytes := 0
@@ -215,7 +215,7 @@ func (s *Shard) candidates(q instanceSearch) (list []Candidate, last recordstore
 }
 
 // appendCandidate appends the live instance of an identifier to list, if there is one. It takes the read lock.
-func (s *Shard) appendCandidate(list []Candidate, key Key, steps StepChoice) []Candidate {
+func (s *Shard) appendCandidate(list []Candidate, key machine.Key, steps StepChoice) []Candidate {
 	defer recordstore.EndAtFailedRead()
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -316,11 +316,11 @@ func readViewSteps(rs *recordstore.RecordCache, v *InstanceView, r *judge.Instan
 
 // Held lists the held steps of an identifier in the order in which they arrived, even if no instance uses the
 // identifier yet.
-func (s *Shard) Held(key Key) []*HeldView { return s.HeldFor(key, nil) }
+func (s *Shard) Held(key machine.Key) []*HeldView { return s.HeldFor(key, nil) }
 
 // HeldFor lists the held steps of an identifier for a caller that may see only the specifications in specs; none means all. It leaves out
 // the steps that may be meant for another specification.
-func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
+func (s *Shard) HeldFor(key machine.Key, specs []string) (list []*HeldView) {
 	defer recordstore.EndAtFailedRead()
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -335,7 +335,7 @@ func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
 
 // Lost lists the held steps of an identifier that could not be applied, the oldest first, even if no instance uses the identifier. specs
 // are the only specifications that the caller may see; none means all. The caller must not change the steps.
-func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
+func (s *Shard) Lost(key machine.Key, specs []string) []*statev1.LostStepRecord {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	rec := s.records.Peek(key)
@@ -354,7 +354,7 @@ func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
 func (s *Shard) Uninitialised(namespace, after, through string, before time.Time, limit int) (list []*InstanceView) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace, ID: after}}, func(h *heldSteps) bool {
+	s.held.Ascend(&heldSteps{key: machine.Key{Namespace: namespace, ID: after}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace || through != "" && h.key.ID > through || len(list) == limit {
 			return false
 		}
@@ -395,10 +395,10 @@ func (s *Shard) Waiting(namespace, after, through string, before time.Time, limi
 
 // waitingKeys returns up to limit identifiers whose first held step arrived before the given time, and whether there are more. Each id is
 // greater than the parameter after and, unless the parameter through is empty, not greater than that. It takes the read lock.
-func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, limit int) (keys []Key, more bool) {
+func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, limit int) (keys []machine.Key, more bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace, ID: after}}, func(h *heldSteps) bool {
+	s.held.Ascend(&heldSteps{key: machine.Key{Namespace: namespace, ID: after}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace || through != "" && h.key.ID > through {
 			return false
 		}
@@ -413,7 +413,7 @@ func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, 
 }
 
 // heldViews lists the held steps of an identifier in the order in which they arrived.
-func (s *Shard) heldViews(rec *judge.InstanceRecord, key Key) []*HeldView {
+func (s *Shard) heldViews(rec *judge.InstanceRecord, key machine.Key) []*HeldView {
 	h := s.heldStepsOf(key)
 	if h == nil {
 		return nil

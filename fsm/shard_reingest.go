@@ -6,6 +6,7 @@ import (
 	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/internal/requests"
 	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -105,7 +106,7 @@ func beginsWithinReingest(r *judge.InstanceRecord, c *statev1.Step) bool {
 
 // flagSharedWithService records that an instance which has steps from a source has also taken a step without a position, as from a service.
 // No re-ingest replaces such an instance, since it could not bring that step back.
-func (s *Shard) flagSharedWithService(key Key) {
+func (s *Shard) flagSharedWithService(key machine.Key) {
 	rec := s.loadRecord(key)
 	if last := len(rec.Positions.All()) - 1; last >= 0 && !rec.Positions.List[last].Read.GetShared() {
 		s.editPosition(rec, last, func(read *statev1.ReadRecord) { read.Shared = true })

@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/verdict/oldids"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -40,7 +41,7 @@ type requestIDRetention struct {
 // requestWindow returns how long requests are remembered: the setting, or its default.
 func (r *requestIDRetention) requestWindow() time.Duration {
 	if r.window == 0 {
-		return DedupeWindow
+		return settings.DedupeWindow
 	}
 	return r.window
 }
@@ -48,7 +49,7 @@ func (r *requestIDRetention) requestWindow() time.Duration {
 // maxTombstones returns how many tombstones the shard keeps: the setting, or its default.
 func (r *requestIDRetention) maxTombstones() int {
 	if r.tombstones == 0 {
-		return DefaultTombstones
+		return settings.DefaultTombstones
 	}
 	return int(r.tombstones)
 }
@@ -69,29 +70,29 @@ func (r *requestIDRetention) forgetOutside(now int64) {
 // applyRetention takes over the cluster's settings for how many reports and tombstones a shard keeps, and for how long it remembers request
 // ids. If that time becomes shorter, the shard forgets the older requests while it applies the next log entries. If it becomes longer,
 // forgotten requests do not come back, and the shard continues to refuse their retries.
-func (s *Shard) applyRetention(c *statev1.SetRetention) Result {
-	set := Settings{ReportRetention: c.GetReports(), RequestWindow: time.Duration(c.GetRequestWindowNanos()), Tombstones: c.GetTombstones()}
+func (s *Shard) applyRetention(c *statev1.SetRetention) machine.Result {
+	set := settings.Settings{ReportRetention: c.GetReports(), RequestWindow: time.Duration(c.GetRequestWindowNanos()), Tombstones: c.GetTombstones()}
 	if err := set.Check(); err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
 	if s.machine.Level < feature.ResetTime {
 		s.retention.forgetOutside(s.machine.Now)
 	}
 	s.retention.window, s.retention.tombstones = set.RequestWindow, set.Tombstones
 	s.judge.Reports.Retain(set.ReportRetention)
-	return Result{}
+	return machine.Result{}
 }
 
 // Retention returns the settings that the shard has taken over from the cluster: how many reports and tombstones it keeps, and for how long
 // it remembers request ids. A value of 0 stands for the default.
-func (s *Shard) Retention() Settings {
+func (s *Shard) Retention() settings.Settings {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	return Settings{ReportRetention: s.judge.Reports.Numbers().Retention, RequestWindow: s.retention.window, Tombstones: s.retention.tombstones}
+	return settings.Settings{ReportRetention: s.judge.Reports.Numbers().Retention, RequestWindow: s.retention.window, Tombstones: s.retention.tombstones}
 }
 
 // Follows reports whether the shard has taken over the given settings of the cluster. It disregards those that shards do not use.
-func (s *Shard) Follows(cluster Settings) bool {
+func (s *Shard) Follows(cluster settings.Settings) bool {
 	cluster.SpecVersions, cluster.AutoSplit = 0, false
 	cluster.TraceURL, cluster.SettleTime = "", 0
 	return s.Retention() == cluster
@@ -167,7 +168,7 @@ func PutBehind(step, before *statev1.Step, level uint32) {
 		return
 	}
 	step.Behind = before.GetRequestId()
-	if level >= LevelLookup {
+	if level >= feature.Lookup {
 		step.BehindHash = stepHash(before, "0")
 	}
 }
@@ -175,7 +176,7 @@ func PutBehind(step, before *statev1.Step, level uint32) {
 // mayHaveForgottenID reports whether a request whose id is not in the request window of its identifier may have been applied and then
 // forgotten. If not, the request is new. An id without a time always counts as new. rec may be nil. "What is forgotten" in doc.go has the
 // reasons.
-func (s *Shard) mayHaveForgottenID(key Key, rec *judge.InstanceRecord, id string) bool {
+func (s *Shard) mayHaveForgottenID(key machine.Key, rec *judge.InstanceRecord, id string) bool {
 	ms, timed := requests.TimeOf(id)
 	switch {
 	case !timed:
@@ -265,7 +266,7 @@ func (s *Shard) isOutsideWindow(e recordstore.TombstoneExpiry) bool {
 // mustExpireEarly reports whether the shard must remove a tombstone before its time because it has too many. It spares tombstones of the
 // last minutes (MinRequestWindow): a request that is still on its way could need them.
 func (s *Shard) mustExpireEarly(e recordstore.TombstoneExpiry) bool {
-	return s.records.Len()-s.liveCount > s.retention.maxTombstones() && e.At+int64(MinRequestWindow) <= s.machine.Now
+	return s.records.Len()-s.liveCount > s.retention.maxTombstones() && e.At+int64(settings.MinRequestWindow) <= s.machine.Now
 }
 
 // newestIDBeforeReset returns the highest time in the request ids of an identifier, in Unix nanoseconds, if a restore has set the time of
@@ -296,7 +297,7 @@ func (s *Shard) rememberExpiredIDs(r *judge.InstanceRecord) {
 // rememberErasedIDs records the newest time in the request ids that the erasure of an identifier is about to remove, those of held steps
 // included, so that a late retry is refused. So that nothing points to the erased identifier, the time is kept for a whole group of
 // identifiers, one of 4,096. rec is the identifier's record, and may be nil.
-func (s *Shard) rememberErasedIDs(key Key, rec *judge.InstanceRecord) {
+func (s *Shard) rememberErasedIDs(key machine.Key, rec *judge.InstanceRecord) {
 	if s.machine.Level < feature.OldRequests {
 		return
 	}
@@ -317,7 +318,7 @@ func (s *Shard) rememberErasedIDs(key Key, rec *judge.InstanceRecord) {
 
 // droppedWindowHash returns the hash by which the shard remembers that it has dropped the request ids of an identifier together with its
 // tombstone (oldids.DroppedWindows).
-func droppedWindowHash(key Key) uint32 {
+func droppedWindowHash(key machine.Key) uint32 {
 	return uint32(requests.HashOf(requests.Delete, key.Namespace, key.ID))
 }
 

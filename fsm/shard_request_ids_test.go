@@ -11,9 +11,12 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/internal/requests"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/verdict/oldids"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -39,13 +42,13 @@ func TestWindowEvictsByCount(t *testing.T) {
 	l, s := newOrders(t, learning)
 	id := func(i int) string { return machinetest.RequestID(base.Add(time.Duration(i)*time.Millisecond), i) }
 	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id(0)}))
-	for i := range MaxRemembered {
+	for i := range settings.MaxRemembered {
 		l.Now = base.Add(time.Duration(i+1) * time.Millisecond)
 		if got := l.stepAs(id(i + 1)); got != "applied" {
 			t.Fatalf("step %d: %s", i+1, got)
 		}
 	}
-	if n := s.loadRecord(key1).Window.Len(); n != MaxRemembered {
+	if n := s.loadRecord(key1).Window.Len(); n != settings.MaxRemembered {
 		t.Fatalf("%d requests are remembered", n)
 	}
 	// The instance itself remembers the initialisation.
@@ -55,23 +58,23 @@ func TestWindowEvictsByCount(t *testing.T) {
 	}
 	for _, c := range []struct{ id, want string }{
 		{id(1), "duplicate"},
-		{id(MaxRemembered), "duplicate"},
-		{machinetest.RequestID(base, 99), outcomeUnknown},                               // as old as the one that is forgotten
-		{machinetest.RequestID(base.Add(time.Millisecond), 99), "applied"},              // pushes out id(1)
-		{id(1), outcomeUnknown},                                                         // which was applied
-		{machinetest.RequestID(base.Add(time.Millisecond), 98), outcomeUnknown},         // and one that may have been
-		{id(2), "duplicate"},                                                            //
-		{machinetest.RequestID(base.Add(time.Millisecond), 99), "duplicate"},            //
-		{machinetest.RequestID(base.Add(time.Hour), 1), "applied"},                      // newer than all
-		{"no-time-in-it", "applied"},                                                    //
-		{"no-time-in-it", "duplicate"},                                                  //
-		{machinetest.RequestID(base.Add(-DedupeWindow-time.Second), 1), outcomeUnknown}, // older than the window
+		{id(settings.MaxRemembered), "duplicate"},
+		{machinetest.RequestID(base, 99), outcomeUnknown},                                        // as old as the one that is forgotten
+		{machinetest.RequestID(base.Add(time.Millisecond), 99), "applied"},                       // pushes out id(1)
+		{id(1), outcomeUnknown},                                                                  // which was applied
+		{machinetest.RequestID(base.Add(time.Millisecond), 98), outcomeUnknown},                  // and one that may have been
+		{id(2), "duplicate"},                                                                     //
+		{machinetest.RequestID(base.Add(time.Millisecond), 99), "duplicate"},                     //
+		{machinetest.RequestID(base.Add(time.Hour), 1), "applied"},                               // newer than all
+		{"no-time-in-it", "applied"},                                                             //
+		{"no-time-in-it", "duplicate"},                                                           //
+		{machinetest.RequestID(base.Add(-settings.DedupeWindow-time.Second), 1), outcomeUnknown}, // older than the window
 	} {
 		if got := l.stepAs(c.id); got != c.want {
 			t.Errorf("%s: %s, not %s", c.id, got, c.want)
 		}
 	}
-	if v, _ := s.Instance(key1); v.Seq != 1+MaxRemembered+3 {
+	if v, _ := s.Instance(key1); v.Seq != 1+settings.MaxRemembered+3 {
 		t.Errorf("seq %d", v.Seq)
 	}
 }
@@ -85,13 +88,13 @@ func TestWindowEvictsByTime(t *testing.T) {
 		l.Now = base.Add(time.Duration(i) * time.Minute)
 		l.stepAs(id(i))
 	}
-	l.Now = base.Add(DedupeWindow + 50*time.Minute)
+	l.Now = base.Add(settings.DedupeWindow + 50*time.Minute)
 	if got := l.stepAs(machinetest.RequestID(l.Now, 1)); got != "applied" {
 		t.Fatal(got)
 	}
 	// At least the initialisation and the first 38 of 102 requests must have been forgotten; they were old
 	// enough.
-	if n := s.loadRecord(key1).Window.Len(); n != MinRemembered {
+	if n := s.loadRecord(key1).Window.Len(); n != settings.MinRemembered {
 		t.Fatalf("%d requests are remembered", n)
 	}
 	for i, want := range map[int]string{0: outcomeUnknown, 36: outcomeUnknown, 37: "duplicate", 49: "duplicate", 50: "duplicate", 99: "duplicate"} {
@@ -99,7 +102,7 @@ func TestWindowEvictsByTime(t *testing.T) {
 			t.Errorf("request %d: %s, not %s", i, got, want)
 		}
 	}
-	l.Now = base.Add(10 * DedupeWindow)
+	l.Now = base.Add(10 * settings.DedupeWindow)
 	if got := l.stepAs(machinetest.RequestID(l.Now, 2)); got != "applied" {
 		t.Fatal(got)
 	}
@@ -114,7 +117,7 @@ func TestDeletedInstanceRemembersItsInit(t *testing.T) {
 	l, s := newOrders(t, learning)
 	begin := initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "begin"})
 	l.Do(begin)
-	for i := range MaxRemembered {
+	for i := range settings.MaxRemembered {
 		l.stepAs(machinetest.Numbered("s", i))
 	}
 	if _, found := s.loadRecord(key1).Window.Find("begin"); found {
@@ -131,7 +134,7 @@ func TestDeletedInstanceRemembersItsInit(t *testing.T) {
 // A repeated request that named no initial state gets the one in which its instance began, also when the
 // identifier has a newer instance.
 func TestAnOldInitIsAnsweredWithItsState(t *testing.T) {
-	for name, steps := range map[string]int{"in the window": 1, "remembered by the instance": MaxRemembered} {
+	for name, steps := range map[string]int{"in the window": 1, "remembered by the instance": settings.MaxRemembered} {
 		l, _ := newOrders(t, learning)
 		begin := initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "begin"})
 		first := l.Do(begin).(*StepResult)
@@ -185,7 +188,7 @@ func TestRequestsOfTheLevelBefore(t *testing.T) {
 	l, s := newOldOrders(t, sealed, model.Init("new"), payStep)
 	pay := stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: "s", EventTime: 7, ExpectedSeq: 2})
 	same := stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: "other", ExpectedSeq: 2})
-	at := func(level uint32, cmd *statev1.Command) Result {
+	at := func(level uint32, cmd *statev1.Command) machine.Result {
 		l.Index++
 		res, err := s.Apply(l.Index, machinetest.Marshal(t, &statev1.Entry{FeatureLevel: level, TimeUnixNano: l.Now.UnixNano(), Commands: []*statev1.Command{cmd}}))
 		if err != nil {
@@ -198,7 +201,7 @@ func TestRequestsOfTheLevelBefore(t *testing.T) {
 	if res, found := at(feature.Causes-1, same).Value.(*StepResult); !found || !res.Duplicate || res.Ref != first.Ref {
 		t.Errorf("before the level, the place of a step that has passed got %+v", res)
 	}
-	if res := at(feature.Causes, same); ReasonOf(machinetest.AsErr(res)) != typesv1.Reason_REASON_SEQUENCE_MISMATCH {
+	if res := at(feature.Causes, same); refusal.ReasonOf(machinetest.AsErr(res)) != typesv1.Reason_REASON_SEQUENCE_MISMATCH {
 		t.Errorf("from the level on it got %s", describe(res))
 	}
 	for _, again := range []*statev1.Command{pay, initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "i", EventTime: 5})} {
@@ -215,7 +218,7 @@ func TestForgottenPlaces(t *testing.T) {
 	step := func(id string, seq int) *statev1.Command {
 		return stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: id, ExpectedSeq: uint64(seq)})
 	}
-	const last = MaxRemembered + 10
+	const last = settings.MaxRemembered + 10
 	for seq := 2; seq <= last; seq++ {
 		l.Do(step(fmt.Sprint(seq), seq))
 	}
@@ -245,13 +248,13 @@ func TestWindowAndAFastClock(t *testing.T) {
 		}
 		l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "begin"}))
 		fast := func(i int) string { return machinetest.RequestID(l.Now.Add(time.Minute), i) }
-		for i := range MaxRemembered + 100 {
+		for i := range settings.MaxRemembered + 100 {
 			l.Now = l.Now.Add(time.Millisecond)
 			if got := send(fast(i)); got != "applied" {
 				t.Fatalf("fast request %d: %s", i, got)
 			}
 		}
-		first := machinetest.RequestID(l.Now.Add(time.Minute-(MaxRemembered+99)*time.Millisecond), 0)
+		first := machinetest.RequestID(l.Now.Add(time.Minute-(settings.MaxRemembered+99)*time.Millisecond), 0)
 		want := map[bool]string{true: "applied", false: outcomeUnknown}[level == feature.FastClocks]
 		if got := send(machinetest.RequestID(l.Now, 1)); got != want {
 			t.Errorf("level %d: a correct request: %s, want %s", level, got, want)
@@ -277,14 +280,14 @@ const (
 
 // queuedBegin returns the beginning of an order whose request id is made now.
 func (l *log) queuedBegin(id string) *statev1.Command {
-	return initCommand(Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now, 1)})
+	return initCommand(machine.Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now, 1)})
 }
 
 // comeAndGo begins and deletes an order, and returns its beginning.
 func (l *log) comeAndGo(id string) *statev1.Command {
 	begin := l.queuedBegin(id)
 	l.Do(begin)
-	l.Do(deleteCommand(Key{Namespace: "default", ID: id}, &statev1.DeleteInstance{RequestId: machinetest.RequestID(l.Now, 2)}))
+	l.Do(deleteCommand(machine.Key{Namespace: "default", ID: id}, &statev1.DeleteInstance{RequestId: machinetest.RequestID(l.Now, 2)}))
 	return begin
 }
 
@@ -308,7 +311,7 @@ func TestQueuedRequestsOutlastAWeekendOnABusyShard(t *testing.T) {
 	first, second := machinetest.RequestID(l.Now, 2), machinetest.RequestID(l.Now, 3)
 	l.Now = l.Now.Add(time.Hour)
 	for i := range oldids.MaxListed - 2 {
-		s.retention.droppedWindows.Add(droppedWindowHash(Key{Namespace: "default", ID: machinetest.Numbered("other", i)}), l.Now.UnixNano(), l.Now.UnixNano())
+		s.retention.droppedWindows.Add(droppedWindowHash(machine.Key{Namespace: "default", ID: machinetest.Numbered("other", i)}), l.Now.UnixNano(), l.Now.UnixNano())
 	}
 	deleted, erased := l.comeAndGo("deleted"), l.queuedBegin("erased")
 	l.Do(erased)
@@ -348,7 +351,7 @@ func TestOldRequestsBeyondTheList(t *testing.T) {
 		l.wantStep(queued, "applied")
 		l.Refused(mayBeRepeated, deleted)
 		l.Do(l.queuedBegin("again"))
-		l.Refused(mayBeRepeated, deleteCommand(Key{Namespace: "default", ID: "again"}, &statev1.DeleteInstance{RequestId: queued}))
+		l.Refused(mayBeRepeated, deleteCommand(machine.Key{Namespace: "default", ID: "again"}, &statev1.DeleteInstance{RequestId: queued}))
 	}
 }
 
@@ -364,7 +367,7 @@ func TestOldRequestsAcrossAnUpgrade(t *testing.T) {
 	erased := l.queuedBegin("erased")
 	l.Do(erased)
 	l.Do(machinetest.EraseCommand(1, "erased"))
-	fresh := initCommand(Key{Namespace: "default", ID: "fresh"}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now.Add(time.Minute), 1)})
+	fresh := initCommand(machine.Key{Namespace: "default", ID: "fresh"}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now.Add(time.Minute), 1)})
 
 	l.Level = feature.OldRequests
 	l.pass(time.Hour)
@@ -406,7 +409,7 @@ func TestANewShardHasForgottenNothing(t *testing.T) {
 	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now.Add(-weekend), 1)}))
 }
 
-func retentionCommand(s Settings) *statev1.Command {
+func retentionCommand(s settings.Settings) *statev1.Command {
 	return &statev1.Command{Kind: &statev1.Command_SetRetention{SetRetention: s.Retention()}}
 }
 
@@ -425,13 +428,13 @@ func TestTheRequestWindowShrinksAndGrows(t *testing.T) {
 	if r := l.Do(again).(*StepResult); !r.Duplicate {
 		t.Fatal("a late retry after a delete began the instance again")
 	}
-	l.Do(retentionCommand(Settings{RequestWindow: time.Hour}))
+	l.Do(retentionCommand(settings.Settings{RequestWindow: time.Hour}))
 	l.Entry()
 	if n := s.records.Len(); n != 0 {
 		t.Fatalf("%d tombstones are left after the window became shorter", n)
 	}
-	l.Do(retentionCommand(Settings{RequestWindow: 12 * time.Hour}))
-	if !s.Follows(Settings{RequestWindow: 12 * time.Hour, SpecVersions: 3}) || s.Follows(Settings{}) {
+	l.Do(retentionCommand(settings.Settings{RequestWindow: 12 * time.Hour}))
+	if !s.Follows(settings.Settings{RequestWindow: 12 * time.Hour, SpecVersions: 3}) || s.Follows(settings.Settings{}) {
 		t.Errorf("the shard follows %+v", s.Retention())
 	}
 	l.Refused(typesv1.Reason_REASON_OUTCOME_UNKNOWN, again)
@@ -441,27 +444,27 @@ func TestTheRequestWindowShrinksAndGrows(t *testing.T) {
 
 func TestTooManyTombstonesGoEarly(t *testing.T) {
 	l, s := newOrders(t, learning)
-	l.Do(retentionCommand(Settings{Tombstones: MinTombstones}))
-	const many = MinTombstones + 500
+	l.Do(retentionCommand(settings.Settings{Tombstones: settings.MinTombstones}))
+	const many = settings.MinTombstones + 500
 	var ids []string
 	for i := range many {
 		ids = append(ids, machinetest.RequestID(l.Now, i))
-		l.Do(deleteCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.DeleteInstance{RequestId: ids[i]}))
+		l.Do(deleteCommand(machine.Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.DeleteInstance{RequestId: ids[i]}))
 		l.Now = l.Now.Add(10 * time.Millisecond)
 	}
 	if n := s.records.Len(); n != many {
 		t.Fatalf("%d tombstones of %d: the young ones have to stay", n, many)
 	}
-	l.Now = l.Now.Add(2 * MinRequestWindow)
+	l.Now = l.Now.Add(2 * settings.MinRequestWindow)
 	for range 20 {
 		l.Entry()
 	}
-	if n := s.records.Len(); n != MinTombstones {
-		t.Fatalf("%d tombstones are left, want %d", n, MinTombstones)
+	if n := s.records.Len(); n != settings.MinTombstones {
+		t.Fatalf("%d tombstones are left, want %d", n, settings.MinTombstones)
 	}
 	// The oldest tombstones were dropped, and their requests are refused; the others are remembered.
-	l.Refused(typesv1.Reason_REASON_OUTCOME_UNKNOWN, deleteCommand(Key{Namespace: "default", ID: "k0"}, &statev1.DeleteInstance{RequestId: ids[0]}))
-	if r := l.Do(deleteCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", many-1)}, &statev1.DeleteInstance{RequestId: ids[many-1]})).(*DeleteResult); !r.Duplicate {
+	l.Refused(typesv1.Reason_REASON_OUTCOME_UNKNOWN, deleteCommand(machine.Key{Namespace: "default", ID: "k0"}, &statev1.DeleteInstance{RequestId: ids[0]}))
+	if r := l.Do(deleteCommand(machine.Key{Namespace: "default", ID: machinetest.Numbered("k", many-1)}, &statev1.DeleteInstance{RequestId: ids[many-1]})).(*DeleteResult); !r.Duplicate {
 		t.Error("a remembered request was applied again")
 	}
 }
@@ -469,15 +472,15 @@ func TestTooManyTombstonesGoEarly(t *testing.T) {
 // A request whose id carries no time is remembered for the whole window, however many tombstones there are.
 func TestManyTombstonesDoNotBringBackADeletedInstance(t *testing.T) {
 	l, s := newOrders(t, learning)
-	l.Do(retentionCommand(Settings{Tombstones: MinTombstones}))
+	l.Do(retentionCommand(settings.Settings{Tombstones: settings.MinTombstones}))
 	began := l.Now
 	again := initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "order-17-init"})
 	l.Do(again)
 	l.Do(deleteCommand(key1, &statev1.DeleteInstance{RequestId: machinetest.RequestID(l.Now, 0)}))
-	for i := range MinTombstones + 10 {
-		l.Do(deleteCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.DeleteInstance{RequestId: machinetest.RequestID(l.Now, i+1)}))
+	for i := range settings.MinTombstones + 10 {
+		l.Do(deleteCommand(machine.Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.DeleteInstance{RequestId: machinetest.RequestID(l.Now, i+1)}))
 	}
-	for _, at := range []time.Duration{MinRequestWindow + time.Minute, DedupeWindow - time.Second} {
+	for _, at := range []time.Duration{settings.MinRequestWindow + time.Minute, settings.DedupeWindow - time.Second} {
 		l.Now = began.Add(at)
 		for range 5 {
 			l.Entry()
@@ -486,10 +489,10 @@ func TestManyTombstonesDoNotBringBackADeletedInstance(t *testing.T) {
 			t.Fatalf("the deleted instance was begun again after %s", at)
 		}
 	}
-	if n := s.records.Len(); n != MinTombstones {
-		t.Fatalf("%d tombstones are left, want %d", n, MinTombstones)
+	if n := s.records.Len(); n != settings.MinTombstones {
+		t.Fatalf("%d tombstones are left, want %d", n, settings.MinTombstones)
 	}
-	l.Now = began.Add(DedupeWindow)
+	l.Now = began.Add(settings.DedupeWindow)
 	for range 20 {
 		l.Entry()
 	}
@@ -513,13 +516,13 @@ func TestNoRequestIsAppliedTwice(t *testing.T) {
 				return !c.at.IsZero() && l.Now.Sub(c.at) >= s.retention.requestWindow()
 			})
 		}
-		windows := []time.Duration{0, MinRequestWindow, 10 * time.Minute, time.Hour, 48 * time.Hour}
+		windows := []time.Duration{0, settings.MinRequestWindow, 10 * time.Minute, time.Hour, 48 * time.Hour}
 		next := 0
 		rt.Repeat(map[string]func(*rapid.T){
 			"new": func(rt *rapid.T) {
 				next++
 				skew := time.Duration(rapid.IntRange(-20_000, 20_000).Draw(rt, "skew")) * time.Millisecond
-				key := Key{Namespace: "default", ID: machinetest.Numbered("k", rapid.IntRange(0, 3).Draw(rt, "key"))}
+				key := machine.Key{Namespace: "default", ID: machinetest.Numbered("k", rapid.IntRange(0, 3).Draw(rt, "key"))}
 				id := machinetest.RequestID(l.Now.Add(skew), next)
 				var c sent
 				if rapid.IntRange(0, 2).Draw(rt, "untimed") == 0 {
@@ -531,7 +534,7 @@ func TestNoRequestIsAppliedTwice(t *testing.T) {
 				}
 				if res := l.Entry(c.cmd)[0]; res.Err == nil {
 					all = append(all, c)
-				} else if ReasonOf(res.Err) == typesv1.Reason_REASON_OUTCOME_UNKNOWN && skew > -time.Second && s.retention.forgottenThrough < l.Now.UnixNano()-int64(MinRequestWindow) {
+				} else if refusal.ReasonOf(res.Err) == typesv1.Reason_REASON_OUTCOME_UNKNOWN && skew > -time.Second && s.retention.forgottenThrough < l.Now.UnixNano()-int64(settings.MinRequestWindow) {
 					rt.Fatalf("a request of now is refused: %v", res.Err)
 				}
 			},
@@ -550,7 +553,7 @@ func TestNoRequestIsAppliedTwice(t *testing.T) {
 						rt.Fatalf("a deletion was applied twice: %v", c.cmd)
 					}
 				default:
-					if ReasonOf(res.Err) != typesv1.Reason_REASON_OUTCOME_UNKNOWN {
+					if refusal.ReasonOf(res.Err) != typesv1.Reason_REASON_OUTCOME_UNKNOWN {
 						rt.Fatalf("%v: %v", c.cmd, res.Err)
 					}
 				}
@@ -561,7 +564,7 @@ func TestNoRequestIsAppliedTwice(t *testing.T) {
 				l.Entry()
 			},
 			"settings": func(rt *rapid.T) {
-				l.Do(retentionCommand(Settings{RequestWindow: rapid.SampledFrom(windows).Draw(rt, "window")}))
+				l.Do(retentionCommand(settings.Settings{RequestWindow: rapid.SampledFrom(windows).Draw(rt, "window")}))
 				outlive()
 			},
 			"crowd": func(*rapid.T) { // as if there were too many

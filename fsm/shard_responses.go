@@ -8,7 +8,9 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -20,11 +22,11 @@ import (
 // The response to a retry names the same step, and has Duplicate set. It is rebuilt from the request window and the history, so it has the
 // verdict as it is by then.
 type StepResult struct {
-	Ref StepRef
+	Ref machine.StepRef
 	// From, Action and State are the step's transition. From is empty for the beginning of an instance. It is also empty in the response to
 	// a retry if neither the history nor the request window has the step any longer.
 	From, Action, State string
-	Outcome
+	judge.Outcome
 	// Verdict says how the step compares with the model of its specification. Users see the embedded field Conformance instead.
 	Verdict typesv1.Verdict
 	// Effect says what the request did to its instance, such as adding a step or changing nothing. With EFFECT_UNCHANGED and all higher
@@ -50,7 +52,7 @@ type StepResult struct {
 	// deviates, or that proves a violation by the instance's run.
 	Context *StepContext
 	// Spec is the version of the specification that has judged the step. It is zero if the shard no longer knows that.
-	Spec SpecKey
+	Spec machine.SpecKey
 	// ModelVersion numbers the changes of the model of the step's specification. It is the number that the shard had when it answered.
 	ModelVersion uint64
 	// Held describes the step if it was held, to wait for its causes or for its instance to begin. Ref has no sequence number then.
@@ -63,7 +65,7 @@ type StepResult struct {
 	Late, Revisable bool
 	// released has the held steps that were applied because this step arrived, and withdrawn the sequence numbers of the steps that have
 	// lost a finding because of it. They are pointers so that results can be compared with ==.
-	released  *[]StepRef
+	released  *[]machine.StepRef
 	withdrawn *[]uint64
 	// Index is the index of the log entry that first applied the request. If the request window no longer has the request, Index names the
 	// newest applied entry.
@@ -71,14 +73,14 @@ type StepResult struct {
 }
 
 // Released returns the held steps that got a sequence number because this step arrived.
-func (r *StepResult) Released() []StepRef {
+func (r *StepResult) Released() []machine.StepRef {
 	if r.released == nil {
 		return nil
 	}
 	return *r.released
 }
 
-func (r *StepResult) setReleased(refs []StepRef) {
+func (r *StepResult) setReleased(refs []machine.StepRef) {
 	if r.released = nil; len(refs) > 0 {
 		r.released = &refs
 	}
@@ -106,9 +108,9 @@ const contextSteps = 10
 // respondToRetry responds to a request whose id is in the request window of its identifier, or may have been there. A retry gets its first
 // response. The request is refused if its id was used for another kind of command or other contents (the hashes in body), or may have been
 // forgotten. done is false for a new request. The parameter asked is the transition that the request names.
-func (s *Shard) respondToRetry(rec *judge.InstanceRecord, id string, kind requests.Kind, body requests.Body, asked model.Transition) (res Result, done bool) {
+func (s *Shard) respondToRetry(rec *judge.InstanceRecord, id string, kind requests.Kind, body requests.Body, asked model.Transition) (res machine.Result, done bool) {
 	if id == "" || brokenDedupe {
-		return Result{}, false
+		return machine.Result{}, false
 	}
 	e, ok := rec.Window.Find(id)
 	// A plain step that was dropped as too late is remembered under the kind of an observation that stored no step.
@@ -119,11 +121,11 @@ func (s *Shard) respondToRetry(rec *judge.InstanceRecord, id string, kind reques
 	case ok && (e.Kind != kind || !body.Is(e.Hash)):
 		return refuseReusedID(id), true
 	case ok:
-		return Result{Value: s.rebuildResponse(rec, e, asked)}, true
+		return machine.Result{Value: s.rebuildResponse(rec, e, asked)}, true
 	case s.mayHaveForgottenID(rec.Key, rec, id):
 		return refuseForgottenID(id), true
 	}
-	return Result{}, false
+	return machine.Result{}, false
 }
 
 // respondOutOfSequence responds to a step whose sender expects it to get the sequence number want (expected_seq), although that is not the
@@ -132,7 +134,7 @@ func (s *Shard) respondToRetry(rec *judge.InstanceRecord, id string, kind reques
 // Another client may have stored a step with that number, even one with the same action and state. So only the request id identifies a
 // retry, as long as the shard remembers the id. Once the shard may have forgotten it, the request counts as a retry of the stored step if
 // both have the same action and state, or if the history no longer has the stored step.
-func (s *Shard) respondOutOfSequence(rec *judge.InstanceRecord, want uint64, id string, asked model.Transition) Result {
+func (s *Shard) respondOutOfSequence(rec *judge.InstanceRecord, want uint64, id string, asked model.Transition) machine.Result {
 	inst := rec.Live
 	if 1 < want && want <= inst.Seq && (s.machine.Level < feature.Causes || mayBeForgottenRetry(rec, want, id)) {
 		isRetry := want < inst.History.First
@@ -141,19 +143,19 @@ func (s *Shard) respondOutOfSequence(rec *judge.InstanceRecord, want uint64, id 
 			isRetry = (st.T.Action == asked.Action || asked.Action == "") && (asked.To == "" || st.T.To == asked.To)
 		}
 		if isRetry {
-			return Result{Value: s.rebuildResponse(rec, s.rebuildRequest(rec, requests.Step, want), asked)}
+			return machine.Result{Value: s.rebuildResponse(rec, s.rebuildRequest(rec, requests.Step, want), asked)}
 		}
 	}
-	err := Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "the next step of the instance %q gets seq %d, not %d", rec.Key.ID, inst.Seq+1, want)
+	err := refusal.Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "the next step of the instance %q gets seq %d, not %d", rec.Key.ID, inst.Seq+1, want)
 	err.CurrentSeq = inst.Seq
-	return Result{Err: err}
+	return machine.Result{Err: err}
 }
 
 // mayBeForgottenRetry reports whether the stored step seq may have come from a request with the given id, although the request window of r
 // does not hold that id. It reports false for an id that carries a time: had the shard forgotten such an id, it would have refused the
 // request already (Shard.respondToRetry).
 func mayBeForgottenRetry(r *judge.InstanceRecord, seq uint64, id string) bool {
-	if _, timed := requests.TimeOf(id); timed || id == "" || r.Window.Len() < MinRemembered {
+	if _, timed := requests.TimeOf(id); timed || id == "" || r.Window.Len() < settings.MinRemembered {
 		return false
 	}
 	return !r.Window.Has(r.Live.Incarnation, seq)
@@ -165,7 +167,7 @@ func mayBeForgottenRetry(r *judge.InstanceRecord, seq uint64, id string) bool {
 func (s *Shard) rebuildRequest(rec *judge.InstanceRecord, kind requests.Kind, seq uint64) requests.Request {
 	inst := rec.Live
 	e := requests.Request{Kind: kind, Incarnation: inst.Incarnation, Seq: seq, Index: s.machine.Index}
-	if _, waits := s.judge.Awaiting.Get(&judge.AwaitingStep{Ref: StepRef{Key: rec.Key, Incarnation: e.Incarnation, Seq: seq}}); waits {
+	if _, waits := s.judge.Awaiting.Get(&judge.AwaitingStep{Ref: machine.StepRef{Key: rec.Key, Incarnation: e.Incarnation, Seq: seq}}); waits {
 		e.Verdict = typesv1.Verdict_VERDICT_PENDING
 	} else if !inst.OffModel {
 		e.Verdict = typesv1.Verdict_VERDICT_OK
@@ -191,7 +193,7 @@ func (s *Shard) fillResponse(res *StepResult, rec *judge.InstanceRecord, e reque
 		return
 	}
 	*res = StepResult{
-		Ref:  StepRef{Key: rec.Key, Incarnation: e.Incarnation, Seq: e.Seq},
+		Ref:  machine.StepRef{Key: rec.Key, Incarnation: e.Incarnation, Seq: e.Seq},
 		From: e.From, Action: asked.Action, State: asked.To,
 		Verdict: e.Verdict, Duplicate: true, Index: e.Index, Effect: typesv1.Effect(e.Effect),
 	}
@@ -266,7 +268,7 @@ func blameImpliedStep(version *judge.SpecVersionState, res *StepResult, in *judg
 		return
 	}
 	if seq := in.History.Before(res.Ref.Seq); seq != 0 {
-		var before Outcome
+		var before judge.Outcome
 		before, res.Judgement = version.OutcomeAt(&in.History, run, seq)
 		res.Origin, res.Verdict = before.Origin, cmp.Or(res.Judgement.GetVerdict(), res.Verdict)
 	}
@@ -347,12 +349,12 @@ func (b *stepResultAllocator) keepLast(unread bool) {
 }
 
 // refuseReusedID refuses a request whose id belongs to an earlier request with other contents.
-func refuseReusedID(id string) Result {
+func refuseReusedID(id string) machine.Result {
 	return machine.Refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "the request id %q was used before for another request: give every request its own id", id)
 }
 
 // refuseForgottenID refuses a request whose id the shard may have forgotten. The error does not claim that the request was never applied.
-func refuseForgottenID(id string) Result {
+func refuseForgottenID(id string) machine.Result {
 	res := machine.Refuse(typesv1.Reason_REASON_OUTCOME_UNKNOWN,
 		"the request id %q is older than the ids that the shard remembers: the request may have been applied before, and is not applied now. Read the instance to find out; if the request is new, check the clock of the program that made the id, and the alarms of `spex cluster status`",
 		id)
@@ -361,27 +363,27 @@ func refuseForgottenID(id string) Result {
 }
 
 // refuseNoInstance refuses a step whose identifier has no live instance.
-func refuseNoInstance(key Key) Result {
+func refuseNoInstance(key machine.Key) machine.Result {
 	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
 		"there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
 }
 
 // refuseOtherIncarnation refuses a step that is meant for one incarnation of an identifier, the parameter asked, while the live instance in
 // rec is another.
-func refuseOtherIncarnation(rec *judge.InstanceRecord, asked uint64) Result {
+func refuseOtherIncarnation(rec *judge.InstanceRecord, asked uint64) machine.Result {
 	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
 		"the instance %q is not the requested incarnation %d, but %d: the identifier may have been initialised again", rec.Key.ID, asked, rec.Live.Incarnation)
 }
 
 // refuseCauseGone refuses a step whose cause, a request id, belongs to an instance that no longer exists.
-func refuseCauseGone(key Key, cause string) Result {
+func refuseCauseGone(key machine.Key, cause string) machine.Result {
 	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
 		"the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
 }
 
 // noStepAnswer returns the response to a new request that adds no step to the history, such as an observation that changes nothing. effect
 // says what it did instead. rec is the record of the identifier, and may be nil.
-func (s *Shard) noStepAnswer(key Key, rec *judge.InstanceRecord, effect judge.ObservationEffect) *StepResult {
+func (s *Shard) noStepAnswer(key machine.Key, rec *judge.InstanceRecord, effect judge.ObservationEffect) *StepResult {
 	e := requests.Request{Effect: effect, Index: s.machine.Index}
 	if in := rec.Instance(); in != nil {
 		e.Incarnation, e.Seq, e.From = in.Incarnation, in.Seq, in.State
@@ -393,10 +395,10 @@ func (s *Shard) noStepAnswer(key Key, rec *judge.InstanceRecord, effect judge.Ob
 
 // answerNoStep fills in res as the response to a request that added no step to the history. e is what the request window keeps of the
 // request. rec is the record of the identifier, and may be nil if e names no step of an instance.
-func (s *Shard) answerNoStep(res *StepResult, key Key, rec *judge.InstanceRecord, e requests.Request) {
+func (s *Shard) answerNoStep(res *StepResult, key machine.Key, rec *judge.InstanceRecord, e requests.Request) {
 	*res = StepResult{
-		Ref: StepRef{Key: key, Incarnation: e.Incarnation, Seq: e.Seq}, State: e.From, Effect: typesv1.Effect(e.Effect),
-		Outcome: Outcome{Conformance: conformance.OK}, Verdict: typesv1.Verdict_VERDICT_OK, Index: e.Index,
+		Ref: machine.StepRef{Key: key, Incarnation: e.Incarnation, Seq: e.Seq}, State: e.From, Effect: typesv1.Effect(e.Effect),
+		Outcome: judge.Outcome{Conformance: conformance.OK}, Verdict: typesv1.Verdict_VERDICT_OK, Index: e.Index,
 	}
 	if e.Seq == 0 || e.Incarnation != rec.Incarnation {
 		return

@@ -11,6 +11,8 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/storage/settings"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -61,7 +63,7 @@ func (r *backupRestoreState) recovering() bool { return r.recovery.GetMarkedThro
 func (r *backupRestoreState) inProgress() bool { return r.loading || r.recovering() }
 
 // refusal returns the error with which the shard refuses commands while a restore or a recovery is under way.
-func (r *backupRestoreState) refusal() *Error {
+func (r *backupRestoreState) refusal() *refusal.Error {
 	if r.loading {
 		return machine.ErrLoading()
 	}
@@ -70,10 +72,10 @@ func (r *backupRestoreState) refusal() *Error {
 
 // mayLackStepsOf reports whether the restored backup may lack steps of an identifier, because the cluster from which the backup was taken
 // may have stored more of them afterwards.
-func (r *backupRestoreState) mayLackStepsOf(key Key) bool {
+func (r *backupRestoreState) mayLackStepsOf(key machine.Key) bool {
 	only := r.State.GetLostSlots()
 	has := func(lost *statev1.SlotRange) bool {
-		return Slots{First: lost.GetFirst(), End: lost.GetLast() + 1}.Owns(key)
+		return machine.Slots{First: lost.GetFirst(), End: lost.GetLast() + 1}.Owns(key)
 	}
 	return r.State.GetStepsLost() && (len(only) == 0 || slices.ContainsFunc(only, has))
 }
@@ -98,18 +100,18 @@ func (s *Shard) CheckLoaded() error {
 // applyFollowRestore applies the command FollowRestore, which begins, completes or cancels a restore on the shard. The catalog numbers
 // these changes (their revision), and the shard ignores one that is not newer than the last. The value of the result is a *ModeResult,
 // which lists the waiting steps that have got their verdicts as the restore completed.
-func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
+func (s *Shard) applyFollowRestore(next *statev1.Restore) machine.Result {
 	res := &ModeResult{}
 	loading := next.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING
 	switch {
 	case next.GetRevision() <= s.restore.State.GetRevision():
-		return Result{Value: res}
+		return machine.Result{Value: res}
 	case loading && s.liveCount > 0 && !s.restore.loading:
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
 			"the shard has %d instances: a backup can be restored only into a fresh cluster", s.liveCount)
 	case loading:
 		s.clearForRestore()
-		set := SettingsOf(next.GetSettings())
+		set := settings.Of(next.GetSettings())
 		s.machine.Now = max(s.machine.Now, min(next.GetTimeUnixNano(), machine.MaxTime))
 		s.retention = requestIDRetention{window: set.RequestWindow, tombstones: set.Tombstones, forgottenThrough: next.GetForgottenThrough()}
 		// A backup from before feature.ResetTime may not say which requests were forgotten, so all that had expired by then count as such.
@@ -132,7 +134,7 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 	}
 	s.judge.SoonestDeadline = 0
 	res.Changed = true
-	return Result{Value: res}
+	return machine.Result{Value: res}
 }
 
 // clearForRestore empties a shard that has served nobody yet, when a restore begins or is cancelled. It keeps the shard's index, time and
@@ -197,7 +199,7 @@ func (s *Shard) publishRestoredReports() {
 
 // applyRestoreRecords applies the command RestoreRecords, which puts records of a backup into the shard. It replaces records that are there
 // already, so the command can be repeated.
-func (s *Shard) applyRestoreRecords(c *statev1.RestoreRecords) Result {
+func (s *Shard) applyRestoreRecords(c *statev1.RestoreRecords) machine.Result {
 	if c.GetRevision() > s.restore.State.GetRevision() {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard does not know of restore %d yet: try again", c.GetRevision())
 	} else if !s.restore.loading || c.GetRevision() != s.restore.State.GetRevision() {
@@ -205,9 +207,9 @@ func (s *Shard) applyRestoreRecords(c *statev1.RestoreRecords) Result {
 	}
 	content := &statev1.RestoredRecords{}
 	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
-	loader := &snapshotLoader{shard: s, hasHeader: true, fromBackup: true, version: s.judge.Spec(SpecKeyOf(content.GetSpec()))}
+	loader := &snapshotLoader{shard: s, hasHeader: true, fromBackup: true, version: s.judge.Spec(machine.SpecKeyOf(content.GetSpec()))}
 	for _, r := range content.GetRecords() {
 		if err := loader.apply(r); err != nil {
 			return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
@@ -216,13 +218,13 @@ func (s *Shard) applyRestoreRecords(c *statev1.RestoreRecords) Result {
 	if err := loader.finishRecord(); err != nil {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
 	}
-	return Result{}
+	return machine.Result{}
 }
 
 // requeueForCatalog queues a deviation or a learned transition for the catalog again, which a shard had yet to deliver when a backup was
 // taken. The catalog ignores what it has already.
 func (s *Shard) requeueForCatalog(item *statev1.OutboxItem) {
-	version := s.judge.Spec(SpecKeyOf(item.GetSpec()))
+	version := s.judge.Spec(machine.SpecKeyOf(item.GetSpec()))
 	t := machine.TransitionOf(item.GetTransition())
 	if version == nil || version.Model.Has(t) || version.Learned.Has(t) {
 		return
@@ -250,19 +252,19 @@ func (s *Shard) recoverer() quorumLossRecovery {
 }
 
 // applyRecover begins a recovery if the command has a new id, and otherwise continues it. For a recovery that has ended it does nothing.
-func (r quorumLossRecovery) applyRecover(c *statev1.Recover) Result {
+func (r quorumLossRecovery) applyRecover(c *statev1.Recover) machine.Result {
 	switch last := r.restore.recovery; {
 	case r.entry.Level < feature.Recovery:
 		return machine.RefuseEarlyRecovery()
 	case r.restore.loading:
-		return Result{Err: machine.ErrLoading()}
+		return machine.Result{Err: machine.ErrLoading()}
 	case last == nil || last.GetId() != c.GetId():
 		r.judge.Reports.SkipLost(r.entry.Now)
-		r.recoverAfter(c.GetId(), Key{})
+		r.recoverAfter(c.GetId(), machine.Key{})
 	case r.restore.recovering():
-		r.recoverAfter(c.GetId(), KeyOf(last.GetMarkedThrough()))
+		r.recoverAfter(c.GetId(), machine.KeyOf(last.GetMarkedThrough()))
 	}
-	return Result{}
+	return machine.Result{}
 }
 
 // maxRecoverRecords and maxRecoverSteps keep each log entry of a recovery from a lost quorum short. One command Recover looks at the
@@ -271,7 +273,7 @@ const maxRecoverRecords, maxRecoverSteps = 1024, 8192
 
 // recoverAfter does the next part of the recovery with the given id: for a batch of running instances, whose keys follow the parameter
 // after, it records that steps may be missing. If no identifier is left, it ends the recovery.
-func (r quorumLossRecovery) recoverAfter(id int64, after Key) {
+func (r quorumLossRecovery) recoverAfter(id int64, after machine.Key) {
 	steps := 0
 	for i, key := range r.shard.records.KeysAfter(after, maxRecoverRecords) {
 		rec := r.shard.loadRecord(key)
@@ -294,6 +296,6 @@ func (r quorumLossRecovery) recoverAfter(id int64, after Key) {
 }
 
 // errRecovering returns the error with which a shard refuses commands during a recovery.
-func errRecovering() *Error {
-	return Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the shard was recovered, and is marking its instances: try again")
+func errRecovering() *refusal.Error {
+	return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the shard was recovered, and is marking its instances: try again")
 }

@@ -9,8 +9,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/reports"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/ring"
@@ -63,12 +65,12 @@ func TestRestoredReportsAppearAtTheEnd(t *testing.T) {
 		}
 		s.endEntry()
 		s = restored(t, s)
-		if early := s.Reports(0, ReportFilter{}, 10).Reports; len(early) > 0 {
+		if early := s.Reports(0, reports.Filter{}, 10).Reports; len(early) > 0 {
 			t.Errorf("the shard has reports while it loads: %v", early)
 		}
 		s.applyFollowRestore(&statev1.Restore{Revision: 2, Phase: end})
 		got := ""
-		for _, r := range s.Reports(0, ReportFilter{}, 10).Reports {
+		for _, r := range s.Reports(0, reports.Filter{}, 10).Reports {
 			got += fmt.Sprintf("%d at %d; ", r.GetId(), r.GetTime())
 		}
 		if got != want {
@@ -111,7 +113,7 @@ func TestAReplayAfterAResetFindsNoNewTimeout(t *testing.T) {
 		w.s.machine.Now = w.Now.UnixNano()
 		w.s.restore.set(&statev1.Restore{SetBackFrom: base.UnixNano()}, w.s.machine.Now)
 		for seq := range uint64(3) {
-			w.s.loadRecord(Key{Namespace: "default", ID: "a"}).Live.History.At(seq + 1).Time = w.s.machine.Now
+			w.s.loadRecord(machine.Key{Namespace: "default", ID: "a"}).Live.History.At(seq + 1).Time = w.s.machine.Now
 		}
 		put(-time.Hour - time.Millisecond)
 		second, _ := w.view("a").Step(2)
@@ -144,7 +146,7 @@ func TestARecoveryMarksInBoundedEntries(t *testing.T) {
 	}
 	marks := func(r *rental) (n int) {
 		for i := range instances {
-			n += len(r.shard.records.Peek(Key{Namespace: "default", ID: fmt.Sprint(i)}).Live.Missing)
+			n += len(r.shard.records.Peek(machine.Key{Namespace: "default", ID: fmt.Sprint(i)}).Live.Missing)
 		}
 		return n
 	}
@@ -180,7 +182,7 @@ func TestARecoveryMarksInBoundedEntries(t *testing.T) {
 		if got := marks(cached); got != want {
 			t.Fatalf("%d marks after entry %d, want %d", got, entry, want)
 		}
-		_, begun := cached.shard.Instance(Key{Namespace: "default", ID: fmt.Sprint(-entry)})
+		_, begun := cached.shard.Instance(machine.Key{Namespace: "default", ID: fmt.Sprint(-entry)})
 		due, _ := cached.shard.Due(cached.now.Add(3*time.Hour), 1)
 		open := want == instances
 		if got := [3]bool{cached.shard.CheckLoaded() == nil, begun, len(due) > 0}; got != [3]bool{open, open, open} {

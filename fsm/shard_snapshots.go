@@ -11,7 +11,6 @@ import (
 	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/fsm/internal/requests"
-	"github.com/spexio/spex/fsm/internal/versioned"
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
@@ -33,7 +32,7 @@ import (
 // Snapshot returns a view of the state at the applied index, which later entries do not change. The time that it
 // takes depends on the number of specifications and on the cache, not on the number of instances. The view holds files of the
 // store until it is released.
-func (s *Shard) Snapshot() Snapshot {
+func (s *Shard) Snapshot() machine.Snapshot {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
 	var records *recordstore.PinnedRecords
@@ -52,7 +51,7 @@ func (s *Shard) Snapshot() Snapshot {
 func (s *Shard) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
 	snap := s.Snapshot()
 	defer snap.Release()
-	return HashOf(snap)
+	return machine.HashOf(snap)
 }
 
 // pinnedSnapshot is the Snapshot of a shard: a copy of its state in memory, and a view that pins its records in the store.
@@ -72,7 +71,7 @@ func (p pinnedSnapshot) Release() {
 
 // Undivided reports whether a shard's snapshot was taken in the middle of a split: its log entry was applied, but the shard had yet to give
 // up the other half of its slots (Shard.Divide). Other replicas may have done so at the same index, so the hashes cannot be compared.
-func Undivided(view Snapshot) bool {
+func Undivided(view machine.Snapshot) bool {
 	p, ok := view.(pinnedSnapshot)
 	return ok && p.undivided
 }
@@ -93,7 +92,7 @@ func (s *Shard) snapshotView(records *recordstore.PinnedRecords) *snapshot.View 
 	header.Recovery, header.SkippedReports = s.restore.recovery, numbers.Skipped
 	header.Erasure, header.ErasureIndex = s.machine.LastErasure.Number, s.machine.LastErasure.Index
 	header.Origin, header.Splits, header.Dividing = s.pastSplits.origin, s.pastSplits.splits, s.pastSplits.dividing
-	if s.machine.Level >= LevelLookup {
+	if s.machine.Level >= feature.Lookup {
 		header.FeatureLevel = s.machine.Level
 	}
 	stage, erased := s.machine.Stage.Clone(), s.erasedInitRequests.batches
@@ -204,7 +203,7 @@ func writeSpecRecords(version *judge.SpecVersionState, emit func(*statev1.Record
 	}
 	for _, set := range []struct {
 		id  statev1.ModelRecord_Set
-		set versioned.Set
+		set machine.VersionedSet
 	}{
 		{statev1.ModelRecord_SET_MODEL, version.Model},
 		{statev1.ModelRecord_SET_LEARNED, version.Learned},
@@ -370,7 +369,7 @@ type snapshotLoader struct {
 	spare   *judge.InstanceRecord
 	decoder snaprecord.Decoder
 	// lastKey is the identifier that was stored last, or nil before the first. It serves to check that the stream is sorted by identifier.
-	lastKey *Key
+	lastKey *machine.Key
 	// storeErr is the error of a failed write to the store, which does not mean that the snapshot is damaged.
 	storeErr error
 }
@@ -380,7 +379,7 @@ func (l *snapshotLoader) read(r io.Reader) error {
 	err := snapshot.Read(r, l.decode)
 	if err == nil {
 		if err = l.finish(); err != nil {
-			err = fmt.Errorf("%w: %w", ErrSnapshot, err)
+			err = fmt.Errorf("%w: %w", snapshot.ErrDamaged, err)
 		}
 	}
 	return cmp.Or(l.storeErr, err)
@@ -413,7 +412,7 @@ func (l *snapshotLoader) apply(r *statev1.Record) error {
 		l.shard.restore.set(h.GetRestore(), h.GetRestoredAt())
 		l.shard.restore.setRecovery(h.GetRecovery())
 		l.shard.pastSplits = splitHistoryOf(h)
-		l.shard.machine.LastErasure = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
+		l.shard.machine.LastErasure = machine.ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		return nil
 	}
 	switch kind := r.GetKind().(type) {
@@ -429,10 +428,10 @@ func (l *snapshotLoader) apply(r *statev1.Record) error {
 		}
 		if c.GetDroppedAt() != 0 {
 			l.version = nil
-			l.shard.dropped.Set(droppedVersion{key: SpecKeyOf(c.GetSpec()), at: c.GetDroppedAt(), mode: c.GetMode(), modeRevision: c.GetModeRevision()})
+			l.shard.dropped.Set(droppedVersion{key: machine.SpecKeyOf(c.GetSpec()), at: c.GetDroppedAt(), mode: c.GetMode(), modeRevision: c.GetModeRevision()})
 			return nil
 		}
-		l.version = judge.NewSpecVersionState(SpecKeyOf(c.GetSpec()))
+		l.version = judge.NewSpecVersionState(machine.SpecKeyOf(c.GetSpec()))
 		l.version.Define(c.GetSpecification())
 		if err := l.version.InstallFrontiers(c.GetFrontierTable()); err != nil {
 			return err
@@ -472,12 +471,12 @@ func (l *snapshotLoader) apply(r *statev1.Record) error {
 	case *statev1.Record_Awaiting:
 		w := kind.Awaiting
 		t := machine.TransitionOf(w.GetTransition())
-		if l.fromBackup && l.lacksDefinition(SpecKeyOf(w.GetSpec())) {
+		if l.fromBackup && l.lacksDefinition(machine.SpecKeyOf(w.GetSpec())) {
 			return fmt.Errorf("a step of %q awaits a verdict by a specification that the shard does not have", w.GetStep().GetKey().GetId())
 		}
 		l.shard.judge.Awaiting.Set(&judge.AwaitingStep{
-			Ref:             StepRefOf(w.GetStep()),
-			Spec:            SpecKeyOf(w.GetSpec()),
+			Ref:             machine.StepRefOf(w.GetStep()),
+			Spec:            machine.SpecKeyOf(w.GetSpec()),
 			Transition:      &t,
 			VersionsDecided: w.GetSettled(),
 			ModelVersion:    w.GetModelVersion(),
@@ -590,7 +589,7 @@ func (l *snapshotLoader) finish() error {
 
 // lacksDefinition reports whether the shard that is being loaded lacks a version of a specification, or has it without its transitions and
 // rules.
-func (l *snapshotLoader) lacksDefinition(key SpecKey) bool {
+func (l *snapshotLoader) lacksDefinition(key machine.SpecKey) bool {
 	version := l.shard.judge.Spec(key)
 	return version == nil || version.Definition == nil
 }
@@ -601,7 +600,7 @@ func (l *snapshotLoader) restoreModel(m *statev1.ModelRecord) error {
 	if l.version == nil {
 		return fmt.Errorf("the transitions of a model come before its specification")
 	}
-	sets := map[statev1.ModelRecord_Set]versioned.Set{
+	sets := map[statev1.ModelRecord_Set]machine.VersionedSet{
 		statev1.ModelRecord_SET_MODEL: l.version.Model, statev1.ModelRecord_SET_LEARNED: l.version.Learned, statev1.ModelRecord_SET_PENDING: l.version.Pending,
 		statev1.ModelRecord_SET_ACCEPTED: l.version.Accepted, statev1.ModelRecord_SET_CLEARED: l.version.Cleared,
 	}
@@ -624,9 +623,9 @@ func (l *snapshotLoader) restoreModel(m *statev1.ModelRecord) error {
 // parameter spare is nil, or a record that is no longer needed: the memory of its history and request window is reused and overwritten.
 func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *judge.InstanceRecord {
 	rec := &judge.InstanceRecord{
-		Key:         KeyOf(r.GetKey()),
+		Key:         machine.KeyOf(r.GetKey()),
 		Incarnation: r.GetIncarnation(),
-		Spec:        SpecKeyOf(r.GetSpec()),
+		Spec:        machine.SpecKeyOf(r.GetSpec()),
 		DeletedAt:   r.GetDeletedAt(),
 		Lost:        r.GetLost(),
 		Positions:   positions.RestoreAll(r.GetPositions()),
@@ -731,7 +730,7 @@ func (l *snapshotLoader) restoreHeld(rec *statev1.HeldRecord) {
 	for i, st := range rec.GetSteps() {
 		steps[i] = heldStep{cmd: st.GetStep(), arrived: st.GetTime(), until: st.GetUntil(), principal: st.GetPrincipal()}
 	}
-	l.shard.setHeld(KeyOf(rec.GetKey()), steps)
+	l.shard.setHeld(machine.KeyOf(rec.GetKey()), steps)
 }
 
 // restoreReport loads one report of the shard's feed. A report from a backup loses its id, and stays out of the feed until the restore is

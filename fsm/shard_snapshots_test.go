@@ -7,8 +7,11 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/testkit/long"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -17,12 +20,12 @@ import (
 // busyShard returns a shard with every kind of record.
 func busyShard(t testing.TB) (*log, *Shard) {
 	l, s := newOrders(t, sealed, model.Init("new"), payStep)
-	for i, key := range []Key{key1, key2} {
+	for i, key := range []machine.Key{key1, key2} {
 		l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now, i), Meta: map[string]string{"b": "2", "a": "1"}}))
 		l.Do(stepCommand(key, "pay", "paid", &statev1.Step{RequestId: machinetest.RequestID(l.Now, 10+i)}))
 		l.Do(stepCommand(key, "lose", "lost", &statev1.Step{RequestId: machinetest.RequestID(l.Now, 20+i)}))
 	}
-	c := s.Cases(StepRef{}, 1)[0]
+	c := s.Cases(machine.StepRef{}, 1)[0]
 	l.Do(verdictCommand(c.Ref, &typesv1.Judgement{
 		Verdict: not, Reason: "ACTION_NOT_IN_SPEC", SpecVersion: c.Spec.Version, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion,
 	}))
@@ -32,8 +35,8 @@ func busyShard(t testing.TB) (*log, *Shard) {
 }
 
 // busyCatalog returns a catalog with most kinds of records.
-func busyCatalog(t testing.TB) *Catalog {
-	c := NewCatalog()
+func busyCatalog(t testing.TB) *catalog.Catalog {
+	c := catalog.New()
 	machinetest.FillCatalog(machinetest.NewEntryLog(t, c))
 	return c
 }
@@ -58,7 +61,7 @@ func TestSnapshotDamage(t *testing.T) {
 			good, target := make()
 			data, before := machinetest.Dump(t, good), machinetest.Hash(t, target)
 			refuse := func(what string, damaged []byte) {
-				if err := target.Restore(bytes.NewReader(damaged)); !errors.Is(err, ErrSnapshot) {
+				if err := target.Restore(bytes.NewReader(damaged)); !errors.Is(err, snapshot.ErrDamaged) {
 					t.Fatalf("%s: restored with %v", what, err)
 				}
 			}
@@ -88,10 +91,10 @@ func TestSnapshotDamage(t *testing.T) {
 func TestSnapshotForeign(t *testing.T) {
 	_, s := busyShard(t)
 	c := busyCatalog(t)
-	if err := NewShard().Restore(bytes.NewReader(machinetest.Dump(t, c))); !errors.Is(err, ErrSnapshot) {
+	if err := NewShard().Restore(bytes.NewReader(machinetest.Dump(t, c))); !errors.Is(err, snapshot.ErrDamaged) {
 		t.Errorf("a shard accepted the snapshot of a catalog: %v", err)
 	}
-	if err := NewCatalog().Restore(bytes.NewReader(machinetest.Dump(t, s))); !errors.Is(err, ErrSnapshot) {
+	if err := catalog.New().Restore(bytes.NewReader(machinetest.Dump(t, s))); !errors.Is(err, snapshot.ErrDamaged) {
 		t.Errorf("a catalog accepted the snapshot of a shard: %v", err)
 	}
 }
@@ -115,13 +118,13 @@ func TestConcurrentSnapshots(t *testing.T) {
 			}
 		}()
 		for i := range 100 {
-			key := Key{Namespace: "default", ID: machinetest.Numbered("p", i%7)}
+			key := machine.Key{Namespace: "default", ID: machinetest.Numbered("p", i%7)}
 			l.Entry(
 				initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now, 1000*round+i)}),
 				stepCommand(key, "pay", "paid", &statev1.Step{}), stepCommand(key, "odd", "new", &statev1.Step{}),
 				stepCommand(key1, "odd", "paid", &statev1.Step{}),
 			)
-			for _, c := range s.Cases(StepRef{}, 2) {
+			for _, c := range s.Cases(machine.StepRef{}, 2) {
 				l.Do(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: still, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
 			}
 			if i%10 == 0 {
@@ -134,7 +137,7 @@ func TestConcurrentSnapshots(t *testing.T) {
 func FuzzShardApply(f *testing.F) {
 	f.Add(machinetest.Encode(f, base, initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}), stepCommand(key1, "pay", "paid", &statev1.Step{ExpectedSeq: 2})))
 	f.Add(machinetest.Encode(f, base, deleteCommand(key1, &statev1.DeleteInstance{RequestId: machinetest.RequestID(base, 1)}), modeCommand(orderKey, sealing, 2, 0), ackCommand(3)))
-	f.Add(machinetest.Encode(f, base, verdictCommand(StepRef{Key: key1, Incarnation: 2, Seq: 4}, &typesv1.Judgement{Verdict: still, SpecVersion: 1, ModelVersion: 1})))
+	f.Add(machinetest.Encode(f, base, verdictCommand(machine.StepRef{Key: key1, Incarnation: 2, Seq: 4}, &typesv1.Judgement{Verdict: still, SpecVersion: 1, ModelVersion: 1})))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		_, s := busyShard(t)
 		machinetest.CheckArbitraryEntry(t, s, data)
@@ -147,7 +150,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(machinetest.Dump(f, s))
 	f.Add(machinetest.Dump(f, c))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, m := range []machinetest.Machine{NewShard(), NewCatalog()} {
+		for _, m := range []machinetest.Machine{NewShard(), catalog.New()} {
 			if err := m.Restore(bytes.NewReader(data)); err == nil {
 				machinetest.Hash(t, m)
 			}
@@ -197,7 +200,7 @@ func BenchmarkSnapshotPin(b *testing.B) {
 	for i := range 1000 {
 		var cmds []*statev1.Command
 		for k := range 100 {
-			cmds = append(cmds, initCommand(Key{Namespace: "default", ID: machinetest.Numbered("i", i*100+k)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+			cmds = append(cmds, initCommand(machine.Key{Namespace: "default", ID: machinetest.Numbered("i", i*100+k)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 		}
 		l.Entry(cmds...)
 	}

@@ -11,11 +11,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm/internal/recordstore"
-	"github.com/spexio/spex/fsm/internal/stage"
 	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/reports"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/ring"
@@ -51,25 +52,25 @@ func splitHistoryOf(h *statev1.ShardHeader) pastShardSplits {
 }
 
 // slots returns the slots that the shard owns. If it has never taken part in a split, it returns all slots, and known is false.
-func (h *pastShardSplits) slots() (slots Slots, known bool) {
+func (h *pastShardSplits) slots() (slots machine.Slots, known bool) {
 	switch {
 	case len(h.splits) > 0:
 		return machine.KeptSlots(h.splits[len(h.splits)-1]), true
 	case h.origin != nil:
-		return ChildSlots(h.origin), true
+		return machine.ChildSlots(h.origin), true
 	}
-	return AllSlots(), false
+	return machine.AllSlots(), false
 }
 
 // SlotsOf returns the slots of a shard from the header of its snapshot. If the shard has never taken part in a split, the header does not
 // tell, and known is false. The shard then still has the slots with which it began, which the catalog knows (Catalog.FirstSlots).
-func SlotsOf(h *statev1.ShardHeader) (slots Slots, known bool) {
+func SlotsOf(h *statev1.ShardHeader) (slots machine.Slots, known bool) {
 	history := splitHistoryOf(h)
 	return history.slots()
 }
 
 // Slots returns the slots that the shard owns: all, if it has never taken part in a split.
-func (s *Shard) Slots() Slots {
+func (s *Shard) Slots() machine.Slots {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	slots, _ := s.pastSplits.slots()
@@ -92,7 +93,7 @@ func (s *Shard) Origin() *statev1.Split {
 
 // CheckOwned returns an error unless the shard owns the slot of an identifier. A slot that a split has given away never comes back. So a
 // reader that gets nil after it has read the identifier knows that it has read from the right shard.
-func (s *Shard) CheckOwned(key Key) *Error {
+func (s *Shard) CheckOwned(key machine.Key) *refusal.Error {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.checkOwned(key)
@@ -100,7 +101,7 @@ func (s *Shard) CheckOwned(key Key) *Error {
 
 // checkOwned returns an error unless the shard owns the slot of an identifier. If a split of this shard has given the slot away, the error
 // names the child shard that got it. The caller holds the lock.
-func (s *Shard) checkOwned(key Key) *Error {
+func (s *Shard) checkOwned(key machine.Key) *refusal.Error {
 	slots, known := s.pastSplits.slots()
 	if !known || brokenOwnership {
 		return nil
@@ -109,9 +110,9 @@ func (s *Shard) checkOwned(key Key) *Error {
 	if slots.Has(slot) {
 		return nil
 	}
-	err := Errorf(typesv1.Reason_REASON_WRONG_TARGET, "the instance belongs to another shard since a split: try again")
+	err := refusal.Errorf(typesv1.Reason_REASON_WRONG_TARGET, "the instance belongs to another shard since a split: try again")
 	for _, split := range s.pastSplits.splits {
-		if ChildSlots(split).Has(slot) {
+		if machine.ChildSlots(split).Has(slot) {
 			err.MovedTo = split.GetChild()
 		}
 	}
@@ -120,7 +121,7 @@ func (s *Shard) checkOwned(key Key) *Error {
 
 // refuseIfNotOwned returns an error for a client's command about an identifier that the shard does not own. The commands that leaders make,
 // such as verdicts and timeouts, need no refusal: they find nothing, and do nothing.
-func (s *Shard) refuseIfNotOwned(cmd *statev1.Command) *Error {
+func (s *Shard) refuseIfNotOwned(cmd *statev1.Command) *refusal.Error {
 	var key *statev1.Key
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_Step:
@@ -138,7 +139,7 @@ func (s *Shard) refuseIfNotOwned(cmd *statev1.Command) *Error {
 	default:
 		return nil
 	}
-	err := s.checkOwned(KeyOf(key))
+	err := s.checkOwned(machine.KeyOf(key))
 	if err != nil && s.machine.LastErasure.Number != 0 {
 		// The refused log entry may name an erased instance, which the shard cannot tell for an identifier that it does not own. So the
 		// shard remembers the entry's index: the Raft log must be cut up to there before no file has the erased identifier.
@@ -149,22 +150,22 @@ func (s *Shard) refuseIfNotOwned(cmd *statev1.Command) *Error {
 
 // applySplit checks the command that splits the shard, and records the split. The shard gives up its slots only afterwards, in
 // Shard.Divide. A repetition of the command changes nothing.
-func (s *Shard) applySplit(c *statev1.Split) Result {
+func (s *Shard) applySplit(c *statev1.Split) machine.Result {
 	same := func(o *statev1.Split) bool { return o.GetChild() == c.GetChild() }
 	switch slots, known := s.pastSplits.slots(); {
-	case s.machine.Level < LevelSplit:
-		return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a split needs feature level %d: upgrade all nodes first", LevelSplit)
+	case s.machine.Level < feature.Split:
+		return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a split needs feature level %d: upgrade all nodes first", feature.Split)
 	case c.GetChild() <= c.GetParent() || !machine.LeavesTwoShards(c):
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the split of shard %d does not make a new shard with slots", c.GetParent())
 	case same(s.pastSplits.dividing) || slices.ContainsFunc(s.pastSplits.splits, same):
-		return Result{}
+		return machine.Result{}
 	case s.pastSplits.dividing != nil || known && slots != machine.WholeSlots(c):
 		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED,
 			"shard %d does not own the slots %d to %d that the split divides", c.GetParent(), c.GetParentFirst(), c.GetEnd()-1)
 	}
 	s.pastSplits.dividing = proto.CloneOf(c)
 	s.pastSplits.dividing.Index = s.machine.Index
-	return Result{}
+	return machine.Result{}
 }
 
 // Dividing returns the split that the last log entry has recorded, until Divide has completed it, and otherwise nil. Meanwhile the shard
@@ -221,7 +222,7 @@ func (s *Shard) Divide(id uint32) error {
 // deviations, reports, and the items that wait to be sent to the catalog. It also resets what belongs to the parent's Raft log: the term,
 // and the chunks of large payloads that are being uploaded.
 func (s *Shard) clearForChild() {
-	s.machine.NewestLedTerm, s.machine.Stage = 0, stage.Stage{}
+	s.machine.NewestLedTerm, s.machine.Stage = 0, machine.Stage{}
 	s.judge.CatalogQueue.Clear()
 	s.judge.Tallies.Zero()
 	s.judge.Ledger = s.judge.Ledger.ForChild()
@@ -242,7 +243,7 @@ func (s *Shard) clearForChild() {
 // narrow restricts the shard to the given slots after a split: it ignores the stored records of all others, in a time that does not depend
 // on their number. The last checkpoint must have written every record, and the next one makes the change durable. The caller holds the
 // shard's lock, and the one for writing to the store (s.writing).
-func (s *Shard) narrow(slots Slots) {
+func (s *Shard) narrow(slots machine.Slots) {
 	rs := s.records
 	if len(rs.Changed) > 0 {
 		panic("a shard is narrowed although its store lacks records")
@@ -323,12 +324,12 @@ func (s *Shard) prepareSweep() (needed bool, err error) {
 
 // PlanSplits returns the splits that bring a cluster to the wanted number of shards, in the order in which to make them. The parameter
 // slots has the slots of each present shard, and the result after those of each shard in the end. In both, shard 1 is at index 0.
-func PlanSplits(slots []Slots, wanted uint32) (splits []*statev1.Split, after []Slots) {
+func PlanSplits(slots []machine.Slots, wanted uint32) (splits []*statev1.Split, after []machine.Slots) {
 	after = slices.Clone(slots)
 	for next := NextSplits(after, wanted); len(next) > 0; next = NextSplits(after, wanted) {
 		s := next[0]
 		after[s.Parent-1] = machine.KeptSlots(s)
-		splits, after = append(splits, s), append(after, ChildSlots(s))
+		splits, after = append(splits, s), append(after, machine.ChildSlots(s))
 	}
 	return splits, after
 }
@@ -336,7 +337,7 @@ func PlanSplits(slots []Slots, wanted uint32) (splits []*statev1.Split, after []
 // NextSplits returns the splits of which any one may come next on the way to the wanted number of shards, that of the largest shard first.
 // The parameter slots has the slots of each present shard, with shard 1 at index 0. NextSplits decides into how many equal parts each shard
 // must be divided in the end, so that the largest part is as small as possible. A split gives half of these parts to the child.
-func NextSplits(slots []Slots, wanted uint32) (next []*statev1.Split) {
+func NextSplits(slots []machine.Slots, wanted uint32) (next []*statev1.Split) {
 	if len(slots) == 0 || int(wanted) <= len(slots) {
 		return nil
 	}

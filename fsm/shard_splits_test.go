@@ -38,9 +38,9 @@ func TestPlanSplits(t *testing.T) {
 		{[]uint32{16, 128}, 128, 128},
 	} {
 		table, _ := ring.NewSlotTable(int(c.way[0]))
-		var slots []Slots
+		var slots []machine.Slots
 		for _, r := range table.Ranges() {
-			slots = append(slots, Slots{First: uint32(r.First), End: uint32(r.Last) + 1})
+			slots = append(slots, machine.Slots{First: uint32(r.First), End: uint32(r.Last) + 1})
 		}
 		for _, wanted := range c.way[1:] {
 			_, slots = PlanSplits(slots, wanted)
@@ -103,7 +103,7 @@ func TestChildJudgesByTheVersionsOfItsParent(t *testing.T) {
 	l.Do(extendCommand(orderKey, machinetest.Inline(t, &statev1.ModelContent{FromVersion: 1, Version: 2, Transitions: []*statev1.VersionedTransition{{Transition: machine.TransitionProto(payStep), Version: 2}}})))
 	l.Do(machinetest.SplitCommand(machinetest.AllButOneSlot()))
 	child := divided(t, parent)
-	cases := child.Cases(StepRef{}, 9)
+	cases := child.Cases(machine.StepRef{}, 9)
 	if len(cases) != 1 || parent.Stats().Awaiting != 0 {
 		t.Fatalf("the child judges %v, and the parent %d steps", cases, parent.Stats().Awaiting)
 	}
@@ -137,7 +137,7 @@ func TestASplitKeepsTheOrderOfPossibleDeviations(t *testing.T) {
 		w.Do(effect)
 		w.wait(2 * time.Hour)
 
-		v, _ := w.s.Instance(Key{Namespace: "default", ID: "t"})
+		v, _ := w.s.Instance(machine.Key{Namespace: "default", ID: "t"})
 		var got []string
 		for _, d := range v.PossibleDeviations() {
 			got = append(got, d.GetTransition().GetAction())
@@ -193,7 +193,7 @@ type parts struct {
 	whole  *tills
 	shards []*Shard
 	sent   []*statev1.Command
-	keys   []Key
+	keys   []machine.Key
 }
 
 func newParts(t *testing.T, rt *rapid.T) *parts {
@@ -203,8 +203,8 @@ func newParts(t *testing.T, rt *rapid.T) *parts {
 		t.Fatal(err)
 	}
 	for _, id := range []string{"t1", "t2", "t3", "t4", "o1", "o2"} {
-		w.keys = append(w.keys, Key{Namespace: "default", ID: id})
-		w.entry(w.begin(Key{Namespace: "default", ID: id}))
+		w.keys = append(w.keys, machine.Key{Namespace: "default", ID: id})
+		w.entry(w.begin(machine.Key{Namespace: "default", ID: id}))
 	}
 	return w
 }
@@ -216,13 +216,13 @@ func (w *parts) entry(cmds ...*statev1.Command) {
 		for i, got := range w.apply(s, cmds...) {
 			key := identifierOf(cmds[i])
 			switch {
-			case key == nil || s.Slots().Owns(KeyOf(key)):
+			case key == nil || s.Slots().Owns(machine.KeyOf(key)):
 				if describe(got) != describe(want[i]) {
 					w.Fatalf("shard %d responds to %v with\n%s\nand the whole one with\n%s", n+1, cmds[i], describe(got), describe(want[i]))
 				}
 			case got.Err != nil:
-				moved := s.Origin() == nil || ChildSlots(s.Origin()).Owns(KeyOf(key))
-				if to := got.Err.MovedTo; !got.Err.NotApplied || moved != (to != 0) || moved && !ChildSlots(w.shards[to-1].Origin()).Owns(KeyOf(key)) {
+				moved := s.Origin() == nil || machine.ChildSlots(s.Origin()).Owns(machine.KeyOf(key))
+				if to := got.Err.MovedTo; !got.Err.NotApplied || moved != (to != 0) || moved && !machine.ChildSlots(w.shards[to-1].Origin()).Owns(machine.KeyOf(key)) {
 					w.Fatalf("shard %d refuses %v with %+v", n+1, cmds[i], *got.Err)
 				}
 			} // compare finds it if a command that was not refused had an effect
@@ -230,7 +230,7 @@ func (w *parts) entry(cmds ...*statev1.Command) {
 	}
 }
 
-func (w *parts) apply(s *Shard, cmds ...*statev1.Command) []Result {
+func (w *parts) apply(s *Shard, cmds ...*statev1.Command) []machine.Result {
 	results, err := s.Apply(w.whole.Index, machinetest.Encode(w.t, w.whole.Now, cmds...))
 	if err != nil {
 		w.Fatal(err)
@@ -249,7 +249,7 @@ func (w *parts) step() {
 			w.entry(d.Command())
 		}
 	case 7:
-		for _, c := range w.whole.s.Cases(StepRef{}, 2) {
+		for _, c := range w.whole.s.Cases(machine.StepRef{}, 2) {
 			w.entry(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: not, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
 		}
 	case 8:
@@ -267,7 +267,7 @@ func (w *parts) step() {
 }
 
 // split splits the owner of an identifier just before or after it.
-func (w *parts) split(key Key) {
+func (w *parts) split(key machine.Key) {
 	n := slices.IndexFunc(w.shards, func(s *Shard) bool { return s.Slots().Owns(key) })
 	slots, at := w.shards[n].Slots(), uint32(ring.SlotOf(key.Namespace, key.ID))+rapid.Uint32Range(0, 1).Draw(w.T, "after")
 	if at == slots.First || at == slots.End {
@@ -290,13 +290,13 @@ func (w *parts) requestID() string {
 	return machinetest.RequestID(w.whole.Now, w.whole.requests)
 }
 
-func (w *parts) begin(key Key) *statev1.Command {
+func (w *parts) begin(key machine.Key) *statev1.Command {
 	cmd := initCommand(key, &statev1.InitInstance{Spec: map[byte]string{'t': "till", 'o': "order"}[key.ID[0]], SpecVersion: 1, RequestId: w.requestID()})
 	w.sent = append(w.sent, cmd)
 	return cmd
 }
 
-func (w *parts) request(key Key) *statev1.Command {
+func (w *parts) request(key machine.Key) *statev1.Command {
 	switch kind := rapid.IntRange(0, 9).Draw(w.T, "kind"); {
 	case kind == 5:
 		return w.begin(key)

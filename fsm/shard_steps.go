@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -21,11 +22,11 @@ import (
 // applyStep applies a plain step, one that a program has sent. A retry gets its first response, and a step whose cause has not arrived is
 // held. A step is refused if it has no instance, or would not get the sequence number that it asks for. Any other step is judged and
 // stored, and releases the held steps that waited for it.
-func (s *Shard) applyStep(c *statev1.Step) Result {
-	key := KeyOf(c.GetKey())
+func (s *Shard) applyStep(c *statev1.Step) machine.Result {
+	key := machine.KeyOf(c.GetKey())
 	rec := s.loadRecord(key)
 	if err := refuseOutsideScope(rec, c.GetSpecs()); err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
 	rec = s.lazyMigrator().migrateIfDue(rec)
 	body := s.stepBody(c)
@@ -72,7 +73,7 @@ func (s *Shard) applyStep(c *statev1.Step) Result {
 
 // checkSequence responds to a step that would not get the sequence number which its command asks for. A command may name that number (the
 // field expected_seq), or a request whose step must be the one right before it (the field behind). done is false if the step may be taken.
-func (s *Shard) checkSequence(rec *judge.InstanceRecord, c *statev1.Step) (res Result, done bool) {
+func (s *Shard) checkSequence(rec *judge.InstanceRecord, c *statev1.Step) (res machine.Result, done bool) {
 	inst := rec.Live
 	if want := c.GetExpectedSeq(); want != 0 && want != inst.Seq+1 {
 		return s.respondOutOfSequence(rec, want, c.GetRequestId(), model.Transition{Action: c.GetAction(), To: c.GetToState()}), true
@@ -80,19 +81,19 @@ func (s *Shard) checkSequence(rec *judge.InstanceRecord, c *statev1.Step) (res R
 	if c.GetBehind() != "" {
 		before, found := rec.Window.Find(c.GetBehind())
 		if !found || before.Incarnation != inst.Incarnation || before.Seq != inst.Seq || c.GetBehindHash() != 0 && c.GetBehindHash() != before.Hash {
-			err := Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH,
+			err := refusal.Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH,
 				"another request has stored the step %d of the instance %q, before the step that was sent with this one",
 				inst.Seq, rec.Key.ID)
 			err.CurrentSeq = inst.Seq
-			return Result{Err: err}, true
+			return machine.Result{Err: err}, true
 		}
 	}
-	return Result{}, false
+	return machine.Result{}, false
 }
 
 // takeStep has a plain step judged, and adds it to the live instance of rec. If the instance also gets steps from a source, it records that
 // a program reports on the instance too, so that no re-ingest replaces the instance and loses this step.
-func (s *Shard) takeStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
+func (s *Shard) takeStep(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) machine.Result {
 	s.dateTypedStep(key, rec, c, &req)
 	pipeline := s.pipelineFor(rec, s.judge.Spec(rec.Live.Spec), c)
 	res := pipeline.take(&req)
@@ -109,7 +110,7 @@ func (s *Shard) takeStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, re
 // A step stays without a time if its arrival does not tell when it happened: it has a position in a source, its instance is on an event
 // clock, it was held for a cause that came long after it, or it makes up for what Spex lacks, such as a missing step or the cause of a
 // held one.
-func (s *Shard) dateTypedStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req *judge.StepRequest) {
+func (s *Shard) dateTypedStep(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, req *judge.StepRequest) {
 	needsTime := req.EventTime == 0 && !req.Sourced && req.Stamp.IsTyped()
 	if !needsTime || s.machine.Level < feature.TypedSteps {
 		return
@@ -137,7 +138,7 @@ func (s *Shard) dateTypedStep(key Key, rec *judge.InstanceRecord, c *statev1.Ste
 }
 
 // awaitsBeginning reports whether an identifier without an instance has had steps, which are held, lost or missing. rec may be nil.
-func (s *Shard) awaitsBeginning(key Key, rec *judge.InstanceRecord) bool {
+func (s *Shard) awaitsBeginning(key machine.Key, rec *judge.InstanceRecord) bool {
 	if len(s.heldStepsOf(key).all()) > 0 {
 		return true
 	}
@@ -159,7 +160,7 @@ func newStepRequest(c *statev1.Step, body requests.Body, causes causeStatus, arr
 // quiet_until): the deadlines before that time pass. The time may be later than in the first request, since an event log may have grown
 // since it was first replayed. The parameter first is the response to the retry. Nothing happens unless its step is still the last of the
 // instance.
-func (s *Shard) extendQuietUntil(rec *judge.InstanceRecord, first Result, until int64) {
+func (s *Shard) extendQuietUntil(rec *judge.InstanceRecord, first machine.Result, until int64) {
 	res, stored := first.Value.(*StepResult)
 	if in := rec.Live; stored && until != 0 && in != nil && in.Rules.GetEventClock() && res.Ref.Incarnation == in.Incarnation && res.Ref.Seq == in.Seq {
 		in.Rules.LogEnded = s.machine.Level >= feature.EventTime
@@ -177,8 +178,8 @@ func (s *Shard) expireRulesAt(rec *judge.InstanceRecord, now int64) *judge.Insta
 
 // applyInit begins an instance, and releases the held steps that waited for it. A retry gets its first response. If the identifier has an
 // instance already, the request is refused, unless it is the late beginning of that very instance.
-func (s *Shard) applyInit(c *statev1.InitInstance) Result {
-	key := KeyOf(c.GetKey())
+func (s *Shard) applyInit(c *statev1.InitInstance) machine.Result {
+	key := machine.KeyOf(c.GetKey())
 	body := s.initBody(c)
 	rec := s.loadRecord(key)
 	if _, waits := s.heldStepsOf(key).find(c.GetRequestId()); waits {
@@ -193,7 +194,7 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 			if !ok {
 				first = s.rebuildRequest(rec, requests.Init, 1)
 			}
-			return Result{Value: s.rebuildResponse(rec, first, model.Init(""))}
+			return machine.Result{Value: s.rebuildResponse(rec, first, model.Init(""))}
 		}
 		if res, done := s.respondToRetry(rec, c.GetRequestId(), requests.Init, body, model.Init(c.GetInitialState())); done {
 			return res
@@ -211,9 +212,9 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 	if s.mayHaveForgottenID(key, rec, c.GetRequestId()) {
 		return refuseForgottenID(c.GetRequestId())
 	}
-	version, err := s.versionWithModel(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
+	version, err := s.versionWithModel(machine.SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
 	if err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
 	state := cmp.Or(c.GetInitialState(), version.Definition.GetInitialState())
 	if state == "" {
@@ -237,7 +238,7 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 // applyLateInit applies a program's request to begin an instance that arrives after a source's record has begun or adopted that instance.
 // The request replaces a first step that was only guessed, or is merged with the first step as the same event. done is false, and nothing
 // has changed, if the request cannot be the beginning of this instance.
-func (s *Shard) applyLateInit(rec *judge.InstanceRecord, c *statev1.InitInstance, hash uint64) (res Result, done bool) {
+func (s *Shard) applyLateInit(rec *judge.InstanceRecord, c *statev1.InitInstance, hash uint64) (res machine.Result, done bool) {
 	version := s.judge.Spec(rec.Spec)
 	if c.GetSpec() != version.Key.Name || c.GetEventClock() || !s.judge.ReordersSteps(version, rec.Live) {
 		return res, false
@@ -262,17 +263,17 @@ func payloadOfInit(c *statev1.InitInstance) judge.StepPayload {
 // versionWithModel returns the version of a specification for a new instance whose first step is to be judged. It returns an error if the
 // version is not installed, was dropped, or has no model to judge by. The parameter refused, if not empty, is the catalog's reason for
 // allowing no new instance, and becomes the error.
-func (s *Shard) versionWithModel(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
+func (s *Shard) versionWithModel(key machine.SpecKey, refused string) (*judge.SpecVersionState, *refusal.Error) {
 	version, err := s.versionForNewInstance(key, refused)
 	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
-		return nil, Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND,
+		return nil, refusal.Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND,
 			"the specification %q has no implementation model and does not allow learning one: import a model, or set on_missing_model: learn", key.Name)
 	}
 	return version, err
 }
 
 // refuseNoInitialState refuses to begin an instance if neither the request nor the specification names an initial state.
-func refuseNoInitialState(version *judge.SpecVersionState) Result {
+func refuseNoInitialState(version *judge.SpecVersionState) machine.Result {
 	return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
 		"the specification %q has no transitions and so no initial state: name the state to begin in", version.Key.Name)
 }
@@ -281,7 +282,7 @@ func refuseNoInitialState(version *judge.SpecVersionState) Result {
 // record of the identifier, or nil. The new record takes over its request window and positions and, as far as they may be meant for this
 // specification, its missing steps and the held steps that could not be applied.
 func (s *Shard) recordForNewInstance(
-	key Key, old *judge.InstanceRecord, version *judge.SpecVersionState, meta rules.Data, eventClock bool,
+	key machine.Key, old *judge.InstanceRecord, version *judge.SpecVersionState, meta rules.Data, eventClock bool,
 ) *judge.InstanceRecord {
 	next, live := judge.NewInstance()
 	next.Key, next.Incarnation, next.Spec = key, s.nextIncarnation(), version.Key
@@ -321,7 +322,7 @@ func lostStepsFor(r *judge.InstanceRecord, spec string) []*statev1.LostStepRecor
 // timeout of its specification, or their holds end if they are meant for another.
 func (s *Shard) instanceBegan(rec *judge.InstanceRecord, state string) {
 	s.liveCount++
-	first := StepRef{Key: rec.Key, Incarnation: rec.Incarnation, Seq: 1}
+	first := machine.StepRef{Key: rec.Key, Incarnation: rec.Incarnation, Seq: 1}
 	s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_INITIALISED, Spec: rec.Spec.Proto(), Step: first.Proto(), State: state})
 	s.adjustHoldsAtBeginning(rec)
 }
@@ -329,13 +330,13 @@ func (s *Shard) instanceBegan(rec *judge.InstanceRecord, state string) {
 // applyMock applies the command MockInstance, which creates an instance in any given state without judging how it got there. If the
 // identifier has an instance already, the new one replaces it. The command counts as the beginning and gets seq 1, but is no step of the
 // history, which stays empty until the step with seq 2.
-func (s *Shard) applyMock(c *statev1.MockInstance) Result {
-	key := KeyOf(c.GetKey())
+func (s *Shard) applyMock(c *statev1.MockInstance) machine.Result {
+	key := machine.KeyOf(c.GetKey())
 	hash := requests.HashOf(requests.Mock, c.GetSpec(), c.GetState())
 	rec := s.loadRecord(key)
 	if rec != nil && rec.Live != nil {
 		if err := refuseOutsideScope(rec, c.GetSpecs()); err != nil {
-			return Result{Err: err}
+			return machine.Result{Err: err}
 		}
 	}
 	if _, waits := s.heldStepsOf(key).find(c.GetRequestId()); waits {
@@ -350,9 +351,9 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 	if s.mayHaveForgottenID(key, rec, c.GetRequestId()) {
 		return refuseForgottenID(c.GetRequestId())
 	}
-	version, err := s.versionForNewInstance(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
+	version, err := s.versionForNewInstance(machine.SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
 	if err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
 	if c.GetState() == "" {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the request names no state: name the state of the mocked instance")
@@ -388,7 +389,7 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 	res.Duplicate = false
 	s.adjustHoldsAtBeginning(next)
 	res.setReleased(s.releaseHeld(key, done.ID))
-	return Result{Value: res}
+	return machine.Result{Value: res}
 }
 
 // DeleteResult is the result of the command DeleteInstance.
@@ -403,11 +404,11 @@ type DeleteResult struct {
 
 // applyDelete deletes the instance of an identifier, and leaves a tombstone. If the command names an incarnation or a last sequence number,
 // it deletes only an instance that matches. A retry gets its first response.
-func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
-	key := KeyOf(c.GetKey())
+func (s *Shard) applyDelete(c *statev1.DeleteInstance) machine.Result {
+	key := machine.KeyOf(c.GetKey())
 	rec := s.loadRecord(key)
 	if err := refuseOutsideScope(rec, c.GetSpecs()); err != nil {
-		return Result{Err: err}
+		return machine.Result{Err: err}
 	}
 	if _, waits := s.heldStepsOf(key).find(c.GetRequestId()); waits {
 		return refuseReusedID(c.GetRequestId())
@@ -422,7 +423,7 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 			if e.Kind != requests.Delete || e.Hash != hash {
 				return refuseReusedID(c.GetRequestId())
 			}
-			return Result{Value: &DeleteResult{Deleted: e.Seq != 0, Duplicate: true, Incarnation: e.Incarnation, Index: e.Index}}
+			return machine.Result{Value: &DeleteResult{Deleted: e.Seq != 0, Duplicate: true, Incarnation: e.Incarnation, Index: e.Index}}
 		}
 	}
 	if s.mayHaveForgottenID(key, rec, c.GetRequestId()) {
@@ -445,13 +446,13 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 		// The request window gets the request even if nothing was deleted: a late retry must not delete an instance that began since.
 		s.rememberRequest(&next.Window, done)
 	} else if !res.Deleted {
-		return Result{Value: res}
+		return machine.Result{Value: res}
 	}
 	if next.Live == nil {
 		next.DeletedAt = s.machine.Now
 	}
 	s.storeRecord(next)
-	return Result{Value: res}
+	return machine.Result{Value: res}
 }
 
 // endInstance turns the record of a deleted instance into a tombstone, and counts and reports the deletion. The caller stores the record.
@@ -491,7 +492,7 @@ func (s *Shard) rememberInitRequest(rec *judge.InstanceRecord, next *requests.Wi
 //
 // The node that takes a request cannot check this. It does not know the specification of an instance, which may also change before the
 // command is applied. So the command names the specifications, and all replicas of the shard compare them alike.
-func refuseOutsideScope(rec *judge.InstanceRecord, specs []string) *Error {
+func refuseOutsideScope(rec *judge.InstanceRecord, specs []string) *refusal.Error {
 	if len(specs) == 0 || rec == nil || slices.Contains(specs, rec.Spec.Name) {
 		return nil
 	}
@@ -505,15 +506,15 @@ func refuseOutsideScope(rec *judge.InstanceRecord, specs []string) *Error {
 
 // NotYours returns the error for a caller that may not touch the instance with the given key, because its grants are only for other
 // specifications, which the parameter specs lists.
-func NotYours(key Key, specs []string) *Error {
-	return Errorf(typesv1.Reason_REASON_PERMISSION_DENIED,
+func NotYours(key machine.Key, specs []string) *refusal.Error {
+	return refusal.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED,
 		"the instance %q in the namespace %q belongs to a specification that the caller has no role for: its grants name only %s. An admin gives grants with `spex token create`",
 		key.ID, key.Namespace, strings.Join(specs, ", "))
 }
 
 // storeStep judges the transition t at the end of an instance's history, stores the record and returns the response. It is for steps whose
 // rank need not be looked for, such as a beginning or an implied step. If it refuses the step, it has not changed the record.
-func (s *Shard) storeStep(rec *judge.InstanceRecord, version *judge.SpecVersionState, t model.Transition, req judge.StepRequest) Result {
+func (s *Shard) storeStep(rec *judge.InstanceRecord, version *judge.SpecVersionState, t model.Transition, req judge.StepRequest) machine.Result {
 	p := s.pipelineFor(rec, version, nil)
 	return p.finish(p.judgeLast(t, &req), &req)
 }

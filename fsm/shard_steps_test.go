@@ -7,11 +7,14 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -67,7 +70,7 @@ func TestDeleteAtAStepIsAnotherRequest(t *testing.T) {
 func TestScanSaysWhatIsTerminal(t *testing.T) {
 	l, s := newOrders(t, learning)
 	for i := range 3 {
-		key := Key{Namespace: "default", ID: fmt.Sprint("i", i)}
+		key := machine.Key{Namespace: "default", ID: fmt.Sprint("i", i)}
 		l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 		if i > 0 {
 			l.Do(stepCommand(key, "pay", "paid", &statev1.Step{}))
@@ -102,7 +105,7 @@ func TestScanSaysWhatIsTerminal(t *testing.T) {
 
 // A command that names specifications does nothing to the instances of others, whatever came before it.
 func TestCommandsOfLimitedCallers(t *testing.T) {
-	loan := SpecKey{Namespace: "default", Name: "loan", Version: 1}
+	loan := machine.SpecKey{Namespace: "default", Name: "loan", Version: 1}
 	only := []string{"order"}
 	newWorld := func(t testing.TB) (*log, *Shard) {
 		l, s := newOrders(t, learning)
@@ -113,14 +116,14 @@ func TestCommandsOfLimitedCallers(t *testing.T) {
 		l.Do(initCommand(key2, &statev1.InitInstance{Spec: "loan", SpecVersion: 1, RequestId: "i2"}))
 		return l, s
 	}
-	for name, command := range map[string]func(Key) *statev1.Command{
-		"step": func(k Key) *statev1.Command {
+	for name, command := range map[string]func(machine.Key) *statev1.Command{
+		"step": func(k machine.Key) *statev1.Command {
 			return stepCommand(k, "pay", "paid", &statev1.Step{RequestId: "s", Specs: only})
 		},
-		"delete": func(k Key) *statev1.Command {
+		"delete": func(k machine.Key) *statev1.Command {
 			return deleteCommand(k, &statev1.DeleteInstance{RequestId: "d", Specs: only})
 		},
-		"mock": func(k Key) *statev1.Command {
+		"mock": func(k machine.Key) *statev1.Command {
 			return mockCommand(k, &statev1.MockInstance{Spec: "order", SpecVersion: 1, State: "paid", RequestId: "m", Specs: only})
 		},
 	} {
@@ -139,7 +142,7 @@ func TestCommandsOfLimitedCallers(t *testing.T) {
 		def := machinetest.Order()
 		def.Name = "loan"
 		l.Do(installCommand(loan, machinetest.Inline(t, content(def)), learning, 1))
-		early := func(k Key) *statev1.Command {
+		early := func(k machine.Key) *statev1.Command {
 			return stepCommand(k, "pay", "paid", &statev1.Step{RequestId: "s", After: []string{spec.Initialisation}, Specs: only})
 		}
 		l.Do(early(key1))
@@ -158,7 +161,7 @@ func TestCommandsOfLimitedCallers(t *testing.T) {
 // keep, and continues with seq 2.
 func TestMock(t *testing.T) {
 	l, s := newOrders(t, typesv1.ModelMode_MODEL_MODE_LEARNING)
-	key := Key{Namespace: "default", ID: "x"}
+	key := machine.Key{Namespace: "default", ID: "x"}
 	mock := func(state, id string) *statev1.Command {
 		return mockCommand(key, &statev1.MockInstance{Spec: machinetest.Order().GetName(), SpecVersion: 1, State: state, RequestId: id})
 	}
@@ -229,7 +232,7 @@ func TestALinkEndsWithItsEntry(t *testing.T) {
 	}
 	l.Entry(step(1, 0), step(2, 1))
 	for _, res := range l.Entry(step(3, 2), step(0, 3)) {
-		if res != (Result{}) {
+		if res != (machine.Result{}) {
 			t.Errorf("a step without its link got %+v", res)
 		}
 	}
@@ -247,11 +250,11 @@ func onlyInAccounts(e *ledger.Entry) bool {
 
 func TestANewWayToDropAStepIsUnaccounted(t *testing.T) {
 	var a requestOutcomeCounter
-	for name, res := range map[string]Result{
+	for name, res := range map[string]machine.Result{
 		"no response":            {},
 		"a response of no step":  {Value: &StepResult{}},
-		"a new effect":           {Value: &StepResult{Ref: StepRef{Seq: 3}, Effect: 99}},
-		"dropped without a note": {Value: &StepResult{Ref: StepRef{Seq: 3}, Effect: typesv1.Effect_EFFECT_OUT_OF_ORDER}},
+		"a new effect":           {Value: &StepResult{Ref: machine.StepRef{Seq: 3}, Effect: 99}},
+		"dropped without a note": {Value: &StepResult{Ref: machine.StepRef{Seq: 3}, Effect: typesv1.Effect_EFFECT_OUT_OF_ORDER}},
 	} {
 		if got := a.outcomeOf(&statev1.Step{}, res); got != ledger.Unaccounted || !got.IsUnchecked() {
 			t.Errorf("%s: %v", name, got)
@@ -263,7 +266,7 @@ func TestRefusalsOfADrillAreItsOwn(t *testing.T) {
 	for level, want := range map[uint32]string{feature.DrillRefusals - 1: "", feature.DrillRefusals: protocol.DrillSpec} {
 		l, s := newShardLog(t)
 		l.Level = level
-		l.Entry(stepCommand(Key{Namespace: "default", ID: protocol.DrillSpec + "-1"}, "pay", "paid", &statev1.Step{}))
+		l.Entry(stepCommand(machine.Key{Namespace: "default", ID: protocol.DrillSpec + "-1"}, "pay", "paid", &statev1.Step{}))
 		if entries, _ := s.Ledger("default", ""); len(entries) != 1 || entries[0].Spec != want {
 			t.Errorf("level %d: %v", level, entries)
 		}
@@ -281,10 +284,10 @@ func TestRefusalsFillNoMemory(t *testing.T) {
 		},
 	} {
 		l, s := newOrders(t, typesv1.ModelMode_MODEL_MODE_LEARNING)
-		s.retention.tombstones = MinTombstones
+		s.retention.tombstones = settings.MinTombstones
 		var cmds []*statev1.Command
 		for i := range steps {
-			cmds = append(cmds, stepCommand(Key{Namespace: "default", ID: fmt.Sprint("unknown-", i)}, "pay", "paid", &statev1.Step{}))
+			cmds = append(cmds, stepCommand(machine.Key{Namespace: "default", ID: fmt.Sprint("unknown-", i)}, "pay", "paid", &statev1.Step{}))
 			vary(i, cmds[i])
 		}
 		l.Entry(cmds...)
@@ -292,7 +295,7 @@ func TestRefusalsFillNoMemory(t *testing.T) {
 		for e := range s.judge.Ledger.All() {
 			entries, awaited, counted = entries+1, awaited+len(e.Awaited), counted+int(e.Count)
 		}
-		if counted != steps || s.records.Len() > MinTombstones/2 {
+		if counted != steps || s.records.Len() > settings.MinTombstones/2 {
 			t.Errorf("%s: %d of %d steps are counted, and the shard has %d records", name, counted, steps, s.records.Len())
 		}
 		if entries > 5*ledger.MaxNamed+1 || awaited > ledger.MaxAwaited {
@@ -303,10 +306,10 @@ func TestRefusalsFillNoMemory(t *testing.T) {
 
 func TestAHeldStepThatIsRemovedHasAnOutcome(t *testing.T) {
 	ofProgram := func() *statev1.Command {
-		return stepCommand(Key{Namespace: "default", ID: "a"}, "fetch", "active", &statev1.Step{Stamp: "shop"})
+		return stepCommand(machine.Key{Namespace: "default", ID: "a"}, "fetch", "active", &statev1.Step{Stamp: "shop"})
 	}
 	again := []*statev1.Command{readingOf("job", "", "created", 0, 1)}
-	ended := []*statev1.Command{deleteCommand(Key{Namespace: "default", ID: "a"}, &statev1.DeleteInstance{}), machinetest.EraseEndedCommand(1, "default")}
+	ended := []*statev1.Command{deleteCommand(machine.Key{Namespace: "default", ID: "a"}, &statev1.DeleteInstance{}), machinetest.EraseEndedCommand(1, "default")}
 	for name, c := range map[string]struct {
 		held *statev1.Command
 		then []*statev1.Command
@@ -350,14 +353,14 @@ func TestReportRetentionIsReplicated(t *testing.T) {
 		return &statev1.Command{Kind: &statev1.Command_SetRetention{SetRetention: &statev1.SetRetention{Reports: n}}}
 	}
 	l.Do(set(200))
-	l.Refused(typesv1.Reason_REASON_INVALID_ARGUMENT, set(MinReportRetention-1))
-	l.Refused(typesv1.Reason_REASON_INVALID_ARGUMENT, set(MaxReportRetention+1))
+	l.Refused(typesv1.Reason_REASON_INVALID_ARGUMENT, set(settings.MinReportRetention-1))
+	l.Refused(typesv1.Reason_REASON_INVALID_ARGUMENT, set(settings.MaxReportRetention+1))
 	restored := NewShard()
 	if err := restored.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
 		t.Fatal(err)
 	}
 	for name, m := range map[string]*Shard{"applied": s, "restored": restored} {
-		p := m.Reports(0, ReportFilter{}, 1000)
+		p := m.Reports(0, reports.Filter{}, 1000)
 		if len(p.Reports) != 200 || p.Reports[0].GetId() != 101 || len(p.Gaps) != 1 || p.Gaps[0].Through != 100 || m.Retention().ReportRetention != 200 || m.LastReport() != 300 {
 			t.Errorf("%s: %d reports from %v, gaps %+v, retention %d, last %d", name, len(p.Reports), p.Reports[0].GetId(), p.Gaps, m.Retention().ReportRetention, m.LastReport())
 		}

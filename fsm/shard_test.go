@@ -16,22 +16,23 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"github.com/spexio/spex/fsm/internal/decode"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/internal/recordstore"
-	"github.com/spexio/spex/fsm/internal/stage"
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/storage/settings"
+	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/sys/bug"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/testkit/filled"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/protofill"
 	"github.com/spexio/spex/internal/verdict/reports"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -56,19 +57,19 @@ func TestApplyErrorChangesNothing(t *testing.T) {
 	_, chunks := large(t)
 	upload := []*statev1.Command{}
 	odd := stranger(machinetest.Order())
-	data, err := proto.Marshal(&statev1.SpecificationContent{Specification: with(odd, func(d *typesv1.Specification) { d.Name = strings.Repeat("n", 2*MaxChunkBytes) })})
+	data, err := proto.Marshal(&statev1.SpecificationContent{Specification: with(odd, func(d *typesv1.Specification) { d.Name = strings.Repeat("n", 2*machine.MaxChunkBytes) })})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, piece := range slices.Collect(slices.Chunk(data, MaxChunkBytes)) {
-		upload = append(upload, machinetest.ChunkCommand(&statev1.StageChunk{UploadId: sha(data), Index: uint32(i), Count: uint32((len(data) + MaxChunkBytes - 1) / MaxChunkBytes), Data: piece}))
+	for i, piece := range slices.Collect(slices.Chunk(data, machine.MaxChunkBytes)) {
+		upload = append(upload, machinetest.ChunkCommand(&statev1.StageChunk{UploadId: sha(data), Index: uint32(i), Count: uint32((len(data) + machine.MaxChunkBytes - 1) / machine.MaxChunkBytes), Data: piece}))
 	}
-	odds := installCommand(SpecKey{Namespace: "default", Name: "odd", Version: 1}, &statev1.Payload{Source: &statev1.Payload_UploadId{UploadId: sha(data)}}, learning, 1)
+	odds := installCommand(machine.SpecKey{Namespace: "default", Name: "odd", Version: 1}, &statev1.Payload{Source: &statev1.Payload_UploadId{UploadId: sha(data)}}, learning, 1)
 
 	both := map[string][]byte{
 		"no entry":       []byte("\xffnot an entry"),
 		"truncated":      machinetest.Encode(t, base, step)[:10],
-		"feature level":  machinetest.Marshal(t, &statev1.Entry{FeatureLevel: FeatureLevel + 1, Commands: []*statev1.Command{machinetest.LeadCommand(9)}}),
+		"feature level":  machinetest.Marshal(t, &statev1.Entry{FeatureLevel: feature.Newest + 1, Commands: []*statev1.Command{machinetest.LeadCommand(9)}}),
 		"entry's field":  append(machinetest.Encode(t, base, machinetest.LeadCommand(9)), unknownField...),
 		"no kind":        machinetest.Encode(t, base, machinetest.LeadCommand(9), &statev1.Command{Principal: "x"}),
 		"unknown kind":   machinetest.Encode(t, base, machinetest.LeadCommand(9), stranger(&statev1.Command{})),
@@ -79,10 +80,10 @@ func TestApplyErrorChangesNothing(t *testing.T) {
 	shard := map[string][]byte{
 		"catalog's command": machinetest.Encode(t, base, step, machinetest.ReportCommand(1, nil)),
 		"nested field":      machinetest.Encode(t, base, step, with(stepCommand(key1, "a", "b", &statev1.Step{}), func(c *statev1.Command) { stranger(c.GetStep().GetKey()) })),
-		"deep field":        machinetest.Encode(t, base, step, verdictCommand(StepRef{Key: key1, Incarnation: 2, Seq: 2}, stranger(&typesv1.Judgement{Verdict: not}))),
-		"unknown verdict":   machinetest.Encode(t, base, step, verdictCommand(StepRef{Key: key1, Incarnation: 2, Seq: 2}, &typesv1.Judgement{Verdict: 99})),
+		"deep field":        machinetest.Encode(t, base, step, verdictCommand(machine.StepRef{Key: key1, Incarnation: 2, Seq: 2}, stranger(&typesv1.Judgement{Verdict: not}))),
+		"unknown verdict":   machinetest.Encode(t, base, step, verdictCommand(machine.StepRef{Key: key1, Incarnation: 2, Seq: 2}, &typesv1.Judgement{Verdict: 99})),
 		"unknown mode":      machinetest.Encode(t, base, step, modeCommand(orderKey, 99, 9, 0)),
-		"inline payload":    machinetest.Encode(t, base, step, installCommand(SpecKey{Namespace: "default", Name: "odd", Version: 1}, machinetest.RawInline(t, &statev1.SpecificationContent{Specification: stranger(machinetest.Order())}), learning, 1)),
+		"inline payload":    machinetest.Encode(t, base, step, installCommand(machine.SpecKey{Namespace: "default", Name: "odd", Version: 1}, machinetest.RawInline(t, &statev1.SpecificationContent{Specification: stranger(machinetest.Order())}), learning, 1)),
 		"deltas too":        machinetest.Encode(t, base, step, extendCommand(orderKey, machinetest.RawInline(t, stranger(&statev1.ModelContent{})))),
 		"uploaded payload":  machinetest.Encode(t, base, append(slices.Clone(upload), step, odds)...),
 	}
@@ -138,7 +139,7 @@ func TestApplyErrorChangesNothing(t *testing.T) {
 		if _, err := s.Apply(l.Index+1, machinetest.Encode(t, base, machinetest.LeadCommand(9), odds)); err == nil || machinetest.Hash(t, s) != before {
 			t.Errorf("got %v", err)
 		}
-		if _, err := s.Apply(l.Index+1, machinetest.Encode(t, base.Add(stage.UploadExpiry+1), odds)); err != nil {
+		if _, err := s.Apply(l.Index+1, machinetest.Encode(t, base.Add(machine.UploadExpiry+1), odds)); err != nil {
 			t.Errorf("the upload has expired, and so nothing unknown is left: %v", err)
 		}
 	})
@@ -175,12 +176,12 @@ func TestEmptyEntryAndSeveralTombstones(t *testing.T) {
 	const many = 1000
 	deletes := func(n int, id string) (cmds []*statev1.Command) {
 		for i := range n {
-			cmds = append(cmds, deleteCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.DeleteInstance{RequestId: id}))
+			cmds = append(cmds, deleteCommand(machine.Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.DeleteInstance{RequestId: id}))
 		}
 		return cmds
 	}
 	l.Entry(deletes(many, "d")...)
-	l.Now = l.Now.Add(DedupeWindow)
+	l.Now = l.Now.Add(settings.DedupeWindow)
 	// No entry forgets all tombstones, so that none takes long. But each forgets at least as many as it could
 	// have created.
 	l.Entry()
@@ -199,16 +200,16 @@ func TestEmptyEntryAndSeveralTombstones(t *testing.T) {
 }
 
 func TestErrors(t *testing.T) {
-	err := Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "seq %d", 7)
+	err := refusal.Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "seq %d", 7)
 	err.CurrentSeq, err.Shard, err.LeaderID, err.LeaderAddress = 6, 3, "n1", "a:1"
-	again := ErrorFromDetail(err.Detail())
+	again := refusal.FromDetail(err.Detail())
 	if *again != *err || !err.NotApplied || err.Error() != "seq 7" {
 		t.Errorf("got %+v for %+v", again, err)
 	}
-	if ErrorFromDetail(nil) != nil || ReasonOf(nil) != 0 || ReasonOf(ErrSnapshot) != 0 {
+	if refusal.FromDetail(nil) != nil || refusal.ReasonOf(nil) != 0 || refusal.ReasonOf(snapshot.ErrDamaged) != 0 {
 		t.Error("something out of nothing")
 	}
-	if !err.Is(&Error{Reason: err.Reason}) || err.Is(&Error{}) || err.Is(ErrSnapshot) {
+	if !err.Is(&refusal.Error{Reason: err.Reason}) || err.Is(&refusal.Error{}) || err.Is(snapshot.ErrDamaged) {
 		t.Error("Is compares something else than the reason")
 	}
 }
@@ -274,7 +275,7 @@ func TestSearchesAfterAStoredVersionIsDropped(t *testing.T) {
 			rest := tillEnded + byName + deadline
 			w, _ := storedTills(t, rest)
 			old := w.newest
-			w.Do(deleteCommand(Key{Namespace: "default", ID: "b"}, &statev1.DeleteInstance{}))
+			w.Do(deleteCommand(machine.Key{Namespace: "default", ID: "b"}, &statev1.DeleteInstance{}))
 			w.migrate("  - {from: open, action: count, to: open}\n" + rest)
 			w.Now = w.Now.Add(48 * time.Hour) // the tombstone of b expires
 			w.Do(ackCommand(w.s.LastOutbox()))
@@ -298,9 +299,9 @@ func TestSearchesAfterADroppedVersionGetsAMode(t *testing.T) {
 	rest := tillEnded + byName + "transition_timeout: 1h\n"
 	w, _ := storedTills(t, rest)
 	old := w.newest
-	w.Do(deleteCommand(Key{Namespace: "default", ID: "b"}, &statev1.DeleteInstance{}))
+	w.Do(deleteCommand(machine.Key{Namespace: "default", ID: "b"}, &statev1.DeleteInstance{}))
 	w.migrate(rest + "description: next\n")
-	for _, key := range []SpecKey{old, orderKey} {
+	for _, key := range []machine.SpecKey{old, orderKey} {
 		w.Now = w.Now.Add(48 * time.Hour)
 		w.Do(dropCommand(key))
 	}
@@ -349,7 +350,7 @@ func TestANewerStoreIsNotMalformed(t *testing.T) {
 }
 
 func TestARuleOfALaterReleaseHaltsTheReplica(t *testing.T) {
-	key := SpecKey{Namespace: "default", Name: "wallet", Version: 1}
+	key := machine.SpecKey{Namespace: "default", Name: "wallet", Version: 1}
 	ways := map[string]func(*typesv1.Specification) error{
 		"installed in a shard": func(s *typesv1.Specification) error {
 			_, err := NewShard().Apply(1, machinetest.Encode(t, base, installCommand(key, machinetest.RawInline(t, content(s)), typesv1.ModelMode_MODEL_MODE_LEARNING, 1)))
@@ -398,7 +399,7 @@ func TestDecoder(t *testing.T) {
 		"plain":                       {plain, true},
 		"without commands":            {nil, true},
 		"another order":               {slowly(plain, base), false},
-		"a newer level":               {machinetest.Marshal(t, &statev1.Entry{FeatureLevel: FeatureLevel + 1}), false},
+		"a newer level":               {machinetest.Marshal(t, &statev1.Entry{FeatureLevel: feature.Newest + 1}), false},
 		"an unknown field":            {append(bytes.Clone(plain), unknownField...), false},
 		"an unknown field in a step":  {command(append(bytes.Clone(step), unknownField...)), false},
 		"no command":                  {command(nil), false},
@@ -407,7 +408,7 @@ func TestDecoder(t *testing.T) {
 		"cut off":                     {plain[:len(plain)-1], false},
 		"a name that is no valid one": {command(bytes.ReplaceAll(step, []byte("paid"), []byte("pa\xffd"))), false},
 	} {
-		if got := machine.DecodeQuickly(new(decode.Decoder), c.data, shardCommandHandler{}) != nil; got != c.quick {
+		if got := machine.DecodeQuickly(new(machine.EntryDecoder), c.data, shardCommandHandler{}) != nil; got != c.quick {
 			t.Errorf("%s: decoded directly: %t", name, got)
 		}
 	}
@@ -423,7 +424,7 @@ func fullStep() *statev1.Command {
 
 // The decoder reads every usual field of a step by hand, and nothing of one entry is left in the next.
 func TestDecoderKnowsEveryField(t *testing.T) {
-	var d decode.Decoder
+	var d machine.EntryDecoder
 	var reused *statev1.Command
 	for _, want := range []*statev1.Command{fullStep(), stepCommand(key1, "pay", "", &statev1.Step{Observation: &statev1.Observation{}}), fullStep()} {
 		got := d.Decode(machinetest.Encode(t, base, want)).GetCommands()
@@ -456,8 +457,8 @@ func FuzzDecoder(f *testing.F) {
 	f.Add(plainEntry(f))
 	f.Add(machinetest.Encode(f, base, fullStep()))
 	f.Add(slowly(plainEntry(f), base))
-	f.Add(machinetest.Encode(f, base, stepCommand(key1, "", "", &statev1.Step{}), stepCommand(Key{}, "a", "b", &statev1.Step{EventTime: 1})))
-	var d decode.Decoder // it must not confuse the entries
+	f.Add(machinetest.Encode(f, base, stepCommand(key1, "", "", &statev1.Step{}), stepCommand(machine.Key{}, "a", "b", &statev1.Step{EventTime: 1})))
+	var d machine.EntryDecoder // it must not confuse the entries
 	f.Fuzz(func(t *testing.T, data []byte) {
 		got := machine.DecodeQuickly(&d, data, shardCommandHandler{})
 		if got == nil {
@@ -496,7 +497,7 @@ func (m *trio) entry(cmds ...*statev1.Command) {
 			m.Fatalf("entry %d, command %d: %s, by the generated code %s", m.index, i, want, got)
 		}
 		if _, step := res.Value.(*StepResult); step {
-			want = describe(Result{})
+			want = describe(machine.Result{})
 		}
 		if got := describe(unread[i]); got != want {
 			m.Fatalf("entry %d, command %d: unread %s, want %s", m.index, i, got, want)
@@ -522,7 +523,7 @@ func (m *trio) request() *statev1.Command {
 		}
 		return machinetest.RequestID(base, n)
 	}
-	key := rapid.SampledFrom([]Key{key1, key2}).Draw(m.T, "key")
+	key := rapid.SampledFrom([]machine.Key{key1, key2}).Draw(m.T, "key")
 	switch rapid.IntRange(0, 9).Draw(m.T, "kind") {
 	case 0, 1:
 		return initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id("id")})
@@ -566,7 +567,7 @@ func TestCopiesAgree(t *testing.T) {
 			for _, d := range due {
 				cmds = append(cmds, d.Command())
 			}
-			for _, c := range m.machines[0].Cases(StepRef{}, 1) {
+			for _, c := range m.machines[0].Cases(machine.StepRef{}, 1) {
 				cmds = append(cmds, verdictCommand(c.Ref, &typesv1.Judgement{Verdict: still, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
 			}
 			m.entry(cmds...)
@@ -583,7 +584,7 @@ func TestCopiesAgree(t *testing.T) {
 	})
 }
 
-func checkPinned(rt *rapid.T, pinned Snapshot, want []byte) {
+func checkPinned(rt *rapid.T, pinned machine.Snapshot, want []byte) {
 	var got bytes.Buffer
 	if _, err := pinned.WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), want) {
 		rt.Fatalf("the snapshot at %d changed (%v)", pinned.Index(), err)
@@ -613,7 +614,7 @@ func large(t testing.TB) (*statev1.Payload, []*statev1.StageChunk) {
 			Transition: &typesv1.Transition{From: machinetest.Numbered("state-with-a-long-name-", i), Action: "go", To: machinetest.Numbered("state-with-a-long-name-", i+1)}, Version: 1,
 		})
 	}
-	p, chunks, err := NewPayload(c)
+	p, chunks, err := machine.NewPayload(c)
 	if err != nil || len(chunks) < 2 {
 		t.Fatalf("%d chunks, %v", len(chunks), err)
 	}
@@ -705,7 +706,7 @@ func TestUpload(t *testing.T) {
 	t.Run("expired", func(t *testing.T) {
 		l, s := newShardLog(t)
 		l.stage(chunks...)
-		l.Now = l.Now.Add(stage.UploadExpiry)
+		l.Now = l.Now.Add(machine.UploadExpiry)
 		l.Do(machinetest.LeadCommand(1))
 		if s.machine.Stage.Len() != 1 {
 			t.Fatal("gone too early")
@@ -738,20 +739,20 @@ func TestUploadRefusals(t *testing.T) {
 	}{
 		"id":            {&statev1.StageChunk{UploadId: id[:31], Count: 1, Data: id}, invalid},
 		"no chunks":     {&statev1.StageChunk{UploadId: id, Data: id}, invalid},
-		"too many":      {&statev1.StageChunk{UploadId: id, Count: stage.MaxChunks + 1, Data: id}, invalid},
+		"too many":      {&statev1.StageChunk{UploadId: id, Count: machine.MaxChunks + 1, Data: id}, invalid},
 		"beyond":        {&statev1.StageChunk{UploadId: id, Count: 2, Index: 2, Data: id}, invalid},
 		"empty":         {&statev1.StageChunk{UploadId: id, Count: 2}, invalid},
-		"chunk's limit": {&statev1.StageChunk{UploadId: id, Count: 2, Data: make([]byte, MaxChunkBytes+1)}, above},
+		"chunk's limit": {&statev1.StageChunk{UploadId: id, Count: 2, Data: make([]byte, machine.MaxChunkBytes+1)}, above},
 	} {
 		t.Run(name, func(t *testing.T) { l.Refused(c.reason, machinetest.ChunkCommand(c.chunk)) })
 	}
-	chunk := make([]byte, MaxChunkBytes)
-	for i := range MaxUploadBytes / MaxChunkBytes {
-		l.stage(&statev1.StageChunk{UploadId: id, Count: stage.MaxChunks, Index: uint32(i), Data: chunk})
+	chunk := make([]byte, machine.MaxChunkBytes)
+	for i := range machine.MaxUploadBytes / machine.MaxChunkBytes {
+		l.stage(&statev1.StageChunk{UploadId: id, Count: machine.MaxChunks, Index: uint32(i), Data: chunk})
 	}
 	size, _ := s.machine.Stage.Size(id)
-	l.Refused(above, machinetest.ChunkCommand(&statev1.StageChunk{UploadId: id, Count: stage.MaxChunks, Index: stage.MaxChunks - 1, Data: id}))
-	if now, ok := s.machine.Stage.Size(id); !ok || now != size || size != MaxUploadBytes {
+	l.Refused(above, machinetest.ChunkCommand(&statev1.StageChunk{UploadId: id, Count: machine.MaxChunks, Index: machine.MaxChunks - 1, Data: id}))
+	if now, ok := s.machine.Stage.Size(id); !ok || now != size || size != machine.MaxUploadBytes {
 		t.Errorf("the refused chunk changed the upload of %d bytes: it has %d", size, now)
 	}
 
@@ -769,15 +770,15 @@ func TestUploadsMakeRoom(t *testing.T) {
 		_, ok := s.machine.Stage.Size(upload(i, 1, 0).GetUploadId())
 		return ok
 	}
-	for i := range stage.MaxUploads {
+	for i := range machine.MaxUploads {
 		l.Now = l.Now.Add(time.Second)
 		l.stage(upload(i, 1+i%2, 0)) // every other one is complete
 	}
 	l.stage(upload(100, 2, 0))
-	if have(0) || !have(1) || !have(2) || s.machine.Stage.Len() != stage.MaxUploads {
+	if have(0) || !have(1) || !have(2) || s.machine.Stage.Len() != machine.MaxUploads {
 		t.Fatalf("not the oldest complete upload has gone, of now %d", s.machine.Stage.Len())
 	}
-	for i := range stage.MaxUploads/2 - 1 {
+	for i := range machine.MaxUploads/2 - 1 {
 		l.stage(upload(101+i, 2, 0))
 	}
 	before := machinetest.Body(t, s)
@@ -789,10 +790,10 @@ func TestUploadsMakeRoom(t *testing.T) {
 }
 
 func TestUploadsMakeRoomInBytes(t *testing.T) {
-	const whole = MaxUploadBytes / MaxChunkBytes
+	const whole = machine.MaxUploadBytes / machine.MaxChunkBytes
 	l, s := newShardLog(t)
-	data := make([]byte, MaxChunkBytes)
-	fill := func(i, count int) (last Result) {
+	data := make([]byte, machine.MaxChunkBytes)
+	fill := func(i, count int) (last machine.Result) {
 		id := sha256.Sum256([]byte{byte(i)})
 		for k := range whole {
 			if last = l.Entry(machinetest.ChunkCommand(&statev1.StageChunk{UploadId: id[:], Count: uint32(count), Index: uint32(k), Data: data}))[0]; last.Err != nil {
@@ -810,7 +811,7 @@ func TestUploadsMakeRoomInBytes(t *testing.T) {
 	if _, ok := s.machine.Stage.Size(first[:]); ok || s.machine.Stage.Len() != 4 {
 		t.Fatalf("the complete one has not made room: %d uploads", s.machine.Stage.Len())
 	}
-	if res := fill(9, whole); ReasonOf(machinetest.AsErr(res)) != typesv1.Reason_REASON_QUEUE_FULL {
+	if res := fill(9, whole); refusal.ReasonOf(machinetest.AsErr(res)) != typesv1.Reason_REASON_QUEUE_FULL {
 		t.Fatalf("got %+v", res)
 	}
 }
@@ -828,7 +829,7 @@ func TestLargestPayloadFits(t *testing.T) {
 	for i := range spec.MaxModelTransitions {
 		c.Model.Transitions = append(c.Model.Transitions, &statev1.VersionedTransition{Transition: &typesv1.Transition{From: name(i), Action: name(i), To: name(i + 1)}, Version: uint64(i)})
 	}
-	if _, chunks, err := NewPayload(c); err != nil || len(chunks) > stage.MaxChunks {
+	if _, chunks, err := machine.NewPayload(c); err != nil || len(chunks) > machine.MaxChunks {
 		t.Fatalf("%d chunks, %v", len(chunks), err)
 	}
 }
@@ -844,10 +845,10 @@ func TestPayloadLeavesOutWhatIsUnknown(t *testing.T) {
 		t.Fatalf("got %v", e.Definition)
 	}
 	def.OnMissingModel = 77
-	if _, _, err := NewPayload(def); ReasonOf(err) != typesv1.Reason_REASON_INVALID_ARGUMENT {
+	if _, _, err := machine.NewPayload(def); refusal.ReasonOf(err) != typesv1.Reason_REASON_INVALID_ARGUMENT {
 		t.Fatalf("got %v", err)
 	}
-	if _, _, err := NewPayload(&typesv1.Specification{Name: strings.Repeat("a", MaxUploadBytes+1)}); ReasonOf(err) != typesv1.Reason_REASON_LIMIT_EXCEEDED {
+	if _, _, err := machine.NewPayload(&typesv1.Specification{Name: strings.Repeat("a", machine.MaxUploadBytes+1)}); refusal.ReasonOf(err) != typesv1.Reason_REASON_LIMIT_EXCEEDED {
 		t.Fatalf("got %v", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/sorted"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -17,7 +18,7 @@ import (
 // SpecStatus says what a shard has of one version of a specification. The shard's leader compares it with the catalog, and proposes what is
 // lacking.
 type SpecStatus struct {
-	Key SpecKey
+	Key machine.SpecKey
 	// Installed is set if the shard has the version's definition: its transitions and rules. A shard may know the mode of the version's
 	// model before that.
 	Installed bool
@@ -41,15 +42,15 @@ type SpecStatus struct {
 
 // Behind reports whether the shard's copy of a version's model lacks transitions, or a person's acceptance of transitions, that the
 // catalog's model m has. The shard's leader then proposes the model's content (Catalog.ModelContent) to its log.
-func (s SpecStatus) Behind(c *Catalog, m ModelStatus) bool {
-	return s.Installed && (s.ModelVersion < m.Version || s.ModelVersion == m.Version && s.Accepted < m.Accepted && c.Cluster().FeatureLevel >= LevelLookup)
+func (s SpecStatus) Behind(c *catalog.Catalog, m catalog.ModelStatus) bool {
+	return s.Installed && (s.ModelVersion < m.Version || s.ModelVersion == m.Version && s.Accepted < m.Accepted && c.Cluster().FeatureLevel >= feature.Lookup)
 }
 
 // LackedRollout returns an ended rollout that the catalog has for this version and the shard still lacks, or nil. It is for Spex's own use.
 // A shard keeps an ended rollout with the version that ended it, since steps from during the rollout may still arrive. A rollout version,
 // in turn, gets the earlier rollout that its old version ended. If the shard lacks the version, only s.Key need be set.
-func (s SpecStatus) LackedRollout(c *Catalog) *statev1.EndedRollout {
-	return catalog.EndedRolloutAfter(&c.catalogMachine, s.Key, s.rolloutBegan)
+func (s SpecStatus) LackedRollout(c *catalog.Catalog) *statev1.EndedRollout {
+	return catalog.EndedRolloutAfter(c, s.Key, s.rolloutBegan)
 }
 
 // Specs lists the status of all specification versions on the shard, in the order of their keys.
@@ -68,7 +69,7 @@ func (s *Shard) Specs() []SpecStatus {
 }
 
 // Spec returns the status of a specification version on the shard, and false if the shard knows nothing of it.
-func (s *Shard) Spec(key SpecKey) (SpecStatus, bool) {
+func (s *Shard) Spec(key machine.SpecKey) (SpecStatus, bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	if version := s.judge.Spec(key); version != nil {
@@ -93,7 +94,7 @@ func (s *Shard) sortedSpecs() []*judge.SpecVersionState {
 }
 
 // hasVersionOf reports whether the shard has any version of a specification. It ignores key.Version.
-func (s *Shard) hasVersionOf(key SpecKey) bool {
+func (s *Shard) hasVersionOf(key machine.SpecKey) bool {
 	for other := range s.judge.Specs {
 		if judge.TalliedSpec(other) == judge.TalliedSpec(key) {
 			return true
@@ -105,16 +106,16 @@ func (s *Shard) hasVersionOf(key SpecKey) bool {
 // versionForNewInstance returns the version of a specification with which a new instance is to begin, or an error if it is not installed or
 // was dropped. The parameter refused, if not empty, is the catalog's reason for allowing no new instance, and becomes the error. The caller
 // must first check whether the request was applied before: a retry gets its first response, even if the version was retired later.
-func (s *Shard) versionForNewInstance(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
+func (s *Shard) versionForNewInstance(key machine.SpecKey, refused string) (*judge.SpecVersionState, *refusal.Error) {
 	if refused != "" {
-		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", refused)
+		return nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", refused)
 	}
 	version := s.judge.Spec(key)
 	if version == nil || version.Definition == nil {
 		if err := s.dropped.refusal(key); err != nil {
 			return nil, err
 		}
-		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED,
+		return nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED,
 			"version %d of the specification %q is not installed on this shard", key.Version, key.Name)
 	}
 	return version, nil
@@ -134,18 +135,18 @@ type DropResult struct {
 //
 // The shard remembers that it has dropped the version, even if it never had it, so that no leader installs it there later. applyDrop also
 // forgets the versions that were dropped longer ago than request ids are remembered: every request that could name them is too old by then.
-func (s *Shard) applyDrop(c *statev1.DropSpecification) Result {
-	key := SpecKeyOf(c.GetSpec())
+func (s *Shard) applyDrop(c *statev1.DropSpecification) machine.Result {
+	key := machine.SpecKeyOf(c.GetSpec())
 	if key.Version == 0 {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the command does not name a version of %q", key.Name)
 	}
 	if _, dropped := s.dropped.find(key); dropped {
-		return Result{Value: &DropResult{Dropped: true}}
+		return machine.Result{Value: &DropResult{Dropped: true}}
 	}
 	entry := droppedVersion{key: key, at: max(s.machine.Now, 1)}
 	if version := s.judge.Spec(key); version != nil {
 		if s.needsVersion(version) {
-			return Result{Value: &DropResult{}}
+			return machine.Result{Value: &DropResult{}}
 		}
 		entry.mode, entry.modeRevision = version.Mode, version.ModeRevision
 		if s.machine.Level >= feature.Ledger {
@@ -158,12 +159,12 @@ func (s *Shard) applyDrop(c *statev1.DropSpecification) Result {
 	if c.GetDeletedAt() != 0 && s.machine.Level >= feature.Forget {
 		s.forgetDeletedSpec(key, c.GetDeletedAt())
 	}
-	return Result{Value: &DropResult{Dropped: true}}
+	return machine.Result{Value: &DropResult{Dropped: true}}
 }
 
 // Droppable reports whether the shard can drop a version: nothing on the shard refers to the version, and the shard
 // has not dropped it yet. The shard can also drop a version that it does not know.
-func (s *Shard) Droppable(key SpecKey) bool {
+func (s *Shard) Droppable(key machine.SpecKey) bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	if version := s.judge.Spec(key); version != nil {
@@ -188,7 +189,7 @@ func (s *Shard) needsVersion(version *judge.SpecVersionState) bool {
 		return true
 	}
 	s.judge.CatalogQueue.Scan(func(item *statev1.OutboxItem) bool {
-		needed = SpecKeyOf(item.GetSpec()) == version.Key
+		needed = machine.SpecKeyOf(item.GetSpec()) == version.Key
 		return !needed
 	})
 	return needed
@@ -197,7 +198,7 @@ func (s *Shard) needsVersion(version *judge.SpecVersionState) bool {
 // forgetDeletedSpec frees what the shard has counted for a specification that was deleted at the time deletedAt. The parameter dropped
 // names the version that the shard has just dropped; nothing is freed while it has other versions of the specification. Deviations from
 // after the deletion stay, since they are still listed.
-func (s *Shard) forgetDeletedSpec(dropped SpecKey, deletedAt int64) {
+func (s *Shard) forgetDeletedSpec(dropped machine.SpecKey, deletedAt int64) {
 	if s.hasVersionOf(dropped) {
 		return
 	}
@@ -217,7 +218,7 @@ func (s *Shard) HasOldTombstones(now time.Time) bool {
 // droppedVersion is what a shard remembers of a version that it has dropped. It keeps a leader with an old view of the catalog from
 // installing the version again.
 type droppedVersion struct {
-	key SpecKey
+	key machine.SpecKey
 	// at is when the shard dropped the version, in Unix nanoseconds. It is never 0.
 	at int64
 	// mode is the mode of the version's model, such as learning or sealed, and modeRevision the catalog's number for its last change. They
@@ -247,16 +248,16 @@ func newDroppedVersions() droppedVersions {
 }
 
 // find returns what the shard remembers of a dropped version of a specification, and false if it remembers no such version.
-func (all droppedVersions) find(key SpecKey) (droppedVersion, bool) {
+func (all droppedVersions) find(key machine.SpecKey) (droppedVersion, bool) {
 	return all.Get(droppedVersion{key: key})
 }
 
 // refusal returns the error for a command that would use a dropped version, and nil if the version was not dropped.
-func (all droppedVersions) refusal(key SpecKey) *Error {
+func (all droppedVersions) refusal(key machine.SpecKey) *refusal.Error {
 	if _, dropped := all.find(key); !dropped {
 		return nil
 	}
-	return Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "version %d of the specification %q is retired: use a newer one", key.Version, key.Name)
+	return refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "version %d of the specification %q is retired: use a newer one", key.Version, key.Name)
 }
 
 // expire forgets the versions of specifications that were dropped no later than the parameter through, a time in Unix nanoseconds.

@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/storage/settings"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-func dropCommand(key SpecKey) *statev1.Command {
+func dropCommand(key machine.SpecKey) *statev1.Command {
 	return &statev1.Command{Kind: &statev1.Command_DropSpecification{DropSpecification: &statev1.DropSpecification{Spec: key.Proto()}}}
 }
 
@@ -34,7 +36,7 @@ func TestAShardDropsWhatNothingRefersTo(t *testing.T) {
 	l.Do(ackCommand(s.Outbox(1)[0].GetId()))
 	l.Do(deleteCommand(key1, &statev1.DeleteInstance{RequestId: machinetest.RequestID(l.Now, 2)}))
 	drop(false, "a tombstone")
-	l.Now = l.Now.Add(DedupeWindow)
+	l.Now = l.Now.Add(settings.DedupeWindow)
 	l.Entry()
 	if s.records.Len() != 0 {
 		t.Fatal("the tombstone is still there")
@@ -64,7 +66,7 @@ func TestAShardDropsWhatNothingRefersTo(t *testing.T) {
 	if other := machinetest.OrderVersion(2); !s.Droppable(other) {
 		t.Error("an unknown version cannot be dropped")
 	}
-	l.Now = l.Now.Add(DedupeWindow)
+	l.Now = l.Now.Add(settings.DedupeWindow)
 	l.Do(dropCommand(machinetest.OrderVersion(2)))
 	if _, ok := s.Spec(orderKey); ok {
 		t.Error("the note of the first version is still there")
@@ -77,19 +79,19 @@ func TestAShardDropsWhatNothingRefersTo(t *testing.T) {
 // The uses of a version are counted the same after a restore.
 func TestUsesAreCountedAnew(t *testing.T) {
 	l, s := newOrders(t, learning)
-	other := SpecKey{Namespace: "default", Name: "other", Version: 1}
+	other := machine.SpecKey{Namespace: "default", Name: "other", Version: 1}
 	def := machinetest.Order()
 	def.Name = "other"
 	l.Do(installCommand(other, machinetest.Inline(t, content(def)), learning, 1))
 	id := 0
 	request := func() string { id++; return machinetest.RequestID(l.Now, id) }
-	for i, key := range []Key{key1, key2} {
+	for i, key := range []machine.Key{key1, key2} {
 		l.Do(initCommand(key, &statev1.InitInstance{Spec: []string{"order", "other"}[i], SpecVersion: 1, RequestId: request()}))
 		l.Do(stepCommand(key, "pay", "paid", &statev1.Step{RequestId: request()}))
 	}
 	l.Do(mockCommand(key1, &statev1.MockInstance{Spec: "other", SpecVersion: 1, State: "new"})) // changes its specification
 	l.Do(deleteCommand(key2, &statev1.DeleteInstance{RequestId: request()}))
-	l.Do(deleteCommand(Key{Namespace: "default", ID: "never"}, &statev1.DeleteInstance{RequestId: request()}))
+	l.Do(deleteCommand(machine.Key{Namespace: "default", ID: "never"}, &statev1.DeleteInstance{RequestId: request()}))
 	restored := NewShard()
 	if err := restored.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
 		t.Fatal(err)
@@ -112,10 +114,10 @@ func TestARefusedVersionAnswersRetries(t *testing.T) {
 			t.Errorf("%+v", err)
 		}
 	}
-	begin := func(key Key, id, refused string) *statev1.Command {
+	begin := func(key machine.Key, id, refused string) *statev1.Command {
 		return initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id, Refused: refused})
 	}
-	mock := func(key Key, id, refused string) *statev1.Command {
+	mock := func(key machine.Key, id, refused string) *statev1.Command {
 		return mockCommand(key, &statev1.MockInstance{Spec: "order", SpecVersion: 1, State: "new", RequestId: id, Refused: refused})
 	}
 	answered := func(cmd *statev1.Command) {
@@ -139,7 +141,7 @@ func TestARefusedVersionAnswersRetries(t *testing.T) {
 func TestAShardForgetsWhatCameBeforeTheDeletion(t *testing.T) {
 	w := newTills(t, byName)
 	deviate := func(action string) {
-		key := Key{Namespace: "default", ID: action}
+		key := machine.Key{Namespace: "default", ID: action}
 		w.Do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: 1}))
 		w.Do(stepCommand(key, action, "nowhere", &statev1.Step{}))
 		w.Do(deleteCommand(key, &statev1.DeleteInstance{RequestId: machinetest.RequestID(w.Now, 1)}))
@@ -150,7 +152,7 @@ func TestAShardForgetsWhatCameBeforeTheDeletion(t *testing.T) {
 	deviate("after")
 	w.Do(ackCommand(w.s.judge.NextQueueID))
 	w.want("old tombstones, at once", w.s.HasOldTombstones(w.Now), "false")
-	w.Now = w.Now.Add(DedupeWindow)
+	w.Now = w.Now.Add(settings.DedupeWindow)
 	w.want("old tombstones, after the request window", w.s.HasOldTombstones(w.Now), "true")
 
 	drop := dropCommand(w.newest)

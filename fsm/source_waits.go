@@ -36,7 +36,7 @@ func (s *Shard) sourceWaits() sourceWaitHandler {
 
 // skipOrHold handles an observation that finds no instance, and neither begins nor adopts one. It holds it while a source that may begin
 // the instance is behind, and else skips it. rec may be nil.
-func (w sourceWaitHandler) skipOrHold(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
+func (w sourceWaitHandler) skipOrHold(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) machine.Result {
 	shouldWait := mustAwaitSources(c) && !w.isDeletion(c)
 	if shouldWait && w.shard.hasSpareHolds(key) {
 		return w.hold(key, rec, c)
@@ -51,7 +51,7 @@ func mustAwaitSources(c *statev1.Step) bool {
 	return c.GetObservation().GetSourceBehind() && !followsUnknownSteps(c)
 }
 
-func (w sourceWaitHandler) hold(key Key, rec *judge.InstanceRecord, c *statev1.Step) Result {
+func (w sourceWaitHandler) hold(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step) machine.Result {
 	held := proto.CloneOf(c) // the decoder of log entries reuses the memory of c
 	held.After = []string{spec.Initialisation}
 	return w.shard.holdStep(rec, key, held)
@@ -59,7 +59,7 @@ func (w sourceWaitHandler) hold(key Key, rec *judge.InstanceRecord, c *statev1.S
 
 // skip answers an observation that is not judged for want of its instance's beginning. If that may still arrive, the step counts as
 // missing, so that the later steps are not held against the instance.
-func (w sourceWaitHandler) skip(key Key, c *statev1.Step, req judge.StepRequest, mayBeginLater bool) Result {
+func (w sourceWaitHandler) skip(key machine.Key, c *statev1.Step, req judge.StepRequest, mayBeginLater bool) machine.Result {
 	isStep := cmp.Or(c.GetAction(), c.GetToState()) != ""
 	if mayBeginLater && isStep && w.entry.Level >= feature.SeveralStreams {
 		w.shard.missingSteps().recordStep(c, missingstep.TooEarly, req.Arrived)
@@ -114,7 +114,7 @@ func contradictsGuess(in *judge.Instance, c *statev1.Step) bool {
 }
 
 // takeDeletionBefore carries out a held deletion of an identifier, if the new observation c came after it, and so is of another instance.
-func (w sourceWaitHandler) takeDeletionBefore(key Key, c *statev1.Step) {
+func (w sourceWaitHandler) takeDeletionBefore(key machine.Key, c *statev1.Step) {
 	next := heldStep{cmd: c, arrived: w.entry.Now}
 	cameBefore := func(_ *judge.InstanceRecord, st heldStep) bool {
 		oneStream := st.cmd.GetObservation().GetPosition().GetSource() == c.GetObservation().GetPosition().GetSource()
@@ -128,9 +128,9 @@ func (w sourceWaitHandler) takeDeletionBefore(key Key, c *statev1.Step) {
 // areBehind reports whether a held step of an identifier must go on waiting, because it waits for other sources and their watermark in h
 // has not reached it. Of the steps that wait to adopt the instance, only the earliest counts: once the sources have passed it, the wait is
 // over.
-func (w sourceWaitHandler) areBehind(key Key, h Horizon) bool {
+func (w sourceWaitHandler) areBehind(key machine.Key, h machine.Horizon) bool {
 	waits := func(st heldStep) bool {
-		return st.awaitsSource() && h.Of(SpecKey{Namespace: key.Namespace, Name: st.cmd.GetObservation().GetSpec()}) < st.happened()
+		return st.awaitsSource() && h.Of(machine.SpecKey{Namespace: key.Namespace, Name: st.cmd.GetObservation().GetSpec()}) < st.happened()
 	}
 	steps := w.shard.heldStepsOf(key).all()
 	mayAdoptNow := func(st heldStep) bool { return st.waitsToAdopt() && !waits(st) }
@@ -161,11 +161,11 @@ func earliestSourceWait(steps []heldStep) (wait sourceWait) {
 }
 
 // behindTest returns a function that does what areBehind does for the identifier of e, and is quick if it is called for many in a row.
-func (w sourceWaitHandler) behindTest(h Horizon) func(e heldStepDeadline) bool {
-	var last SpecKey
+func (w sourceWaitHandler) behindTest(h machine.Horizon) func(e heldStepDeadline) bool {
+	var last machine.SpecKey
 	var watermark int64
 	return func(e heldStepDeadline) bool {
-		if key := (SpecKey{Namespace: e.key.Namespace, Name: e.wait.spec}); key != last {
+		if key := (machine.SpecKey{Namespace: e.key.Namespace, Name: e.wait.spec}); key != last {
 			last, watermark = key, h.Of(key)
 		}
 		return e.wait.spec != "" && watermark < e.wait.until || w.areBehind(e.key, h)
@@ -173,7 +173,7 @@ func (w sourceWaitHandler) behindTest(h Horizon) func(e heldStepDeadline) bool {
 }
 
 // anyDue reports whether the holds of some identifier are about to end, since the watermarks in h have passed its steps.
-func (w sourceWaitHandler) anyDue(h Horizon) (due bool) {
+func (w sourceWaitHandler) anyDue(h machine.Horizon) (due bool) {
 	w.shard.held.Scan(func(held *heldSteps) bool {
 		due = slices.ContainsFunc(held.steps, heldStep.awaitsSource) && !w.areBehind(held.key, h) &&
 			held.firstEnd().at <= w.entry.Now+int64(minSourceHold)

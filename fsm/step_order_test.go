@@ -17,6 +17,7 @@ import (
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/allocated"
 	"github.com/spexio/spex/internal/testkit/busy"
@@ -74,7 +75,7 @@ func TestBurstsOfTransitionsAndDeadlines(t *testing.T) {
 		return script + "; wait"
 	}
 	loans := slices.Repeat([]string{"lend", "charge n=1", "return"}, 6)
-	playRentals(t, FeatureLevel, []rentalCase{
+	playRentals(t, feature.Newest, []rentalCase{
 		{"transitions", "rental", backwards([]string{"pay"}, loans, []string{"close"}), "(order)", ""},
 		{"a sum that no order covers", "rental", "begin; credit n=1 t=10s by=0; pay t=10s by=1; charge n=1 t=10s by=0; credit n=1 t=10s by=2; charge n=1 t=10s by=2", "covered covered", ""},
 		{"deadlines", "questions", backwards(numberedSteps("ask n=%d", 8), numberedSteps("set n=%d", 8)), "(order)", ""},
@@ -187,11 +188,11 @@ func TestClocksForbidNothingInVersionsThatPredateTheOrder(t *testing.T) {
 // parcelStep returns a step of testdata/observe/parcel.yaml that happened at a time.
 func parcelStep(id, action string, at time.Time) *statev1.Command {
 	amount := map[string]string{"pay": "1000000", "refund": "1"}[action]
-	return stepCommand(Key{Namespace: "default", ID: id}, action, "", &statev1.Step{EventTime: at.UnixNano(), Data: string(rules.DataOf(map[string]string{"n": amount}))})
+	return stepCommand(machine.Key{Namespace: "default", ID: id}, action, "", &statev1.Step{EventTime: at.UnixNano(), Data: string(rules.DataOf(map[string]string{"n": amount}))})
 }
 
 func parcelInit(id string, at time.Time) *statev1.Command {
-	return initCommand(Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "parcel", SpecVersion: 1, EventTime: at.UnixNano()})
+	return initCommand(machine.Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "parcel", SpecVersion: 1, EventTime: at.UnixNano()})
 }
 
 // However long a history is, a late step passes at least three quarters of MaxReplayed steps, and never more than that limit.
@@ -202,11 +203,11 @@ func TestALateStepReachesABoundedWayBack(t *testing.T) {
 		apart       time.Duration
 		placed      bool
 	}{
-		{MaxReplayed - 2, MaxReplayed - 3, 2 * time.Second, true},
+		{judge.MaxReplayed - 2, judge.MaxReplayed - 3, 2 * time.Second, true},
 		{500, 1, 2 * time.Second, true},
-		{500, MaxReplayed * 3 / 4, 2 * time.Second, true},
-		{511, MaxReplayed * 3 / 4, 2 * time.Second, true},
-		{500, MaxReplayed + 1, 2 * time.Second, false},
+		{500, judge.MaxReplayed * 3 / 4, 2 * time.Second, true},
+		{511, judge.MaxReplayed * 3 / 4, 2 * time.Second, true},
+		{500, judge.MaxReplayed + 1, 2 * time.Second, false},
 		{900, judge.MaxReplayedInBurst - 3*judge.MaxSavedApart, 10 * time.Millisecond, true},
 		{900, judge.MaxReplayedInBurst + 1, 10 * time.Millisecond, false},
 		{900, 200, 100 * time.Millisecond, false},
@@ -221,7 +222,7 @@ func TestALateStepReachesABoundedWayBack(t *testing.T) {
 			l.Do(parcelStep("a", "refund", second(2+n)))
 		}
 		l.Do(parcelStep("a", "ship", second(2+c.steps-c.back).Add(-c.apart/2)))
-		v, _ := s.Instance(Key{Namespace: "default", ID: "a"})
+		v, _ := s.Instance(machine.Key{Namespace: "default", ID: "a"})
 		late, _ := v.Step(v.Seq)
 		entries, _ := s.Ledger("default", "parcel")
 		entries = slices.DeleteFunc(entries, onlyInAccounts)
@@ -231,7 +232,7 @@ func TestALateStepReachesABoundedWayBack(t *testing.T) {
 		if unchecked := len(entries) == 1 && entries[0].Reason == int32(ledger.TooLate); unchecked == c.placed {
 			t.Errorf("%+v: the ledger has %v", c, entries)
 		}
-		most := 1 + MaxReplayed/judge.MaxSavedApart
+		most := 1 + judge.MaxReplayed/judge.MaxSavedApart
 		if c.apart < time.Second {
 			most = 2*most + 2
 		}
@@ -292,7 +293,7 @@ func TestAStepInOrderAllocatesLittle(t *testing.T) {
 		}
 		entries = entries[1:]
 	})
-	if v, _ := s.Instance(Key{Namespace: "default", ID: "a"}); v.Seq != 2+(runs+1)*stepsPerEntry || v.Conformance != "ok" {
+	if v, _ := s.Instance(machine.Key{Namespace: "default", ID: "a"}); v.Seq != 2+(runs+1)*stepsPerEntry || v.Conformance != "ok" {
 		t.Fatalf("the instance is %s after %d steps", v.Conformance, v.Seq)
 	}
 	if perStep := perEntry / stepsPerEntry; perStep > budget {
@@ -343,18 +344,18 @@ func (c stepCost) bytes() float64 { return float64(c.allocated) / float64(c.step
 type busyWallet struct {
 	*log
 	shard *Shard
-	key   Key
+	key   machine.Key
 	sent  int
 }
 
 func newBusyWallet(t testing.TB, load busy.Load) *busyWallet {
-	w := &busyWallet{key: Key{Namespace: "default", ID: "wallet-1"}}
+	w := &busyWallet{key: machine.Key{Namespace: "default", ID: "wallet-1"}}
 	w.log, w.shard = newShardLog(t)
 	parsed, err := compile.Parse(busy.Spec, []byte(load.YAML))
 	if err != nil {
 		t.Fatal(err)
 	}
-	key := SpecKey{Namespace: "default", Name: busy.Spec, Version: 1}
+	key := machine.SpecKey{Namespace: "default", Name: busy.Spec, Version: 1}
 	def, _ := compile.Specification(parsed.Proto())
 	m, mode := catalog.FirstModelContent(catalog.New(), key, &statev1.Introduction{Specification: def})
 	table, _ := FrontierTableOf(def)

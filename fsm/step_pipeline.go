@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -56,7 +57,7 @@ func (s *Shard) pipelineFor(rec *judge.InstanceRecord, version *judge.SpecVersio
 // take judges a plain step or an observation for a live instance, stores the result, and returns the response. Shard.takeStep and
 // Shard.observe call it, once it is clear that the request is no retry and need not be held. A step that arrives in order passes each stage
 // once, and goes to the end of the history.
-func (p *stepPipeline) take(req *judge.StepRequest) Result {
+func (p *stepPipeline) take(req *judge.StepRequest) machine.Result {
 	// 1. Gather the evidence of when the step happened: its event time, row version, position and causes (step_pipeline_insertion.go).
 	req.OrderEvidence = p.gatherEvidence(req)
 
@@ -100,7 +101,7 @@ func (p *stepPipeline) take(req *judge.StepRequest) Result {
 
 // finish runs the last stages of the pipeline for a request that was judged without looking for its insertion point, such as a beginning:
 // it revises the verdicts of the other steps, stores the record and responds.
-func (p *stepPipeline) finish(judged stepInsertionResult, req *judge.StepRequest) Result {
+func (p *stepPipeline) finish(judged stepInsertionResult, req *judge.StepRequest) machine.Result {
 	withdrawn := p.reviseOthers(&judged)
 	return p.acknowledge(&judged, withdrawn, req)
 }
@@ -114,7 +115,7 @@ type stepInsertionResult struct {
 	// needsInsertionPoint is set if the step could not go to the point in the history that was tried, so that the pipeline must try
 	// another.
 	needsInsertionPoint bool
-	refused             *Error
+	refused             *refusal.Error
 	// seq is the sequence number of the request's step, and 0 if the request is no step.
 	seq    uint64
 	effect judge.ObservationEffect
@@ -137,7 +138,7 @@ type stepInsertionResult struct {
 }
 
 // refusedStep returns the result for a request that is refused with err.
-func refusedStep(err *Error) stepInsertionResult { return stepInsertionResult{refused: err} }
+func refusedStep(err *refusal.Error) stepInsertionResult { return stepInsertionResult{refused: err} }
 
 // notInserted returns the result for a step that could not go to the insertion point that was tried, and needs another.
 func notInserted() stepInsertionResult { return stepInsertionResult{needsInsertionPoint: true} }
@@ -181,7 +182,7 @@ func (p *stepPipeline) judgeAt(at insertionPoint, req judge.StepRequest) stepIns
 func (p *stepPipeline) judgePlainAtEnd(req *judge.StepRequest) stepInsertionResult {
 	t := model.Transition{From: p.in.State, Action: p.cmd.GetAction(), To: p.cmd.GetToState()}
 	if t.To == "" {
-		var err *Error
+		var err *refusal.Error
 		if t.To, err = p.judge.TargetFrom(p.judge.VersionForRequest(p.version, p.in, req), p.rec.Key, t.From, t.Action); err != nil {
 			return refusedStep(err)
 		}
@@ -322,10 +323,10 @@ func (p *stepPipeline) reviseOthers(judged *stepInsertionResult) (withdrawn []ui
 
 // acknowledge is the last stage of the pipeline: it stores what a judged request has changed, remembers the request for a retry, and
 // returns the response. withdrawn has the sequence numbers of the steps of which the request has withdrawn a finding.
-func (p *stepPipeline) acknowledge(judged *stepInsertionResult, withdrawn []uint64, req *judge.StepRequest) (res Result) {
+func (p *stepPipeline) acknowledge(judged *stepInsertionResult, withdrawn []uint64, req *judge.StepRequest) (res machine.Result) {
 	switch {
 	case judged.refused != nil:
-		return Result{Err: judged.refused}
+		return machine.Result{Err: judged.refused}
 	case judged.seq != 0:
 		res = p.acknowledgeStep(judged, withdrawn, req)
 	default:
@@ -341,7 +342,7 @@ func (p *stepPipeline) acknowledge(judged *stepInsertionResult, withdrawn []uint
 }
 
 // acknowledgeStep adds a request that has become a step to the request window, stores the record, and returns the response.
-func (p *stepPipeline) acknowledgeStep(judged *stepInsertionResult, withdrawn []uint64, req *judge.StepRequest) Result {
+func (p *stepPipeline) acknowledgeStep(judged *stepInsertionResult, withdrawn []uint64, req *judge.StepRequest) machine.Result {
 	rec, in, seq := p.rec, p.in, judged.seq
 	st, afterForbidden := in.History.At(seq), judged.afterForbidden
 	if judged.revision != nil || len(withdrawn) > 0 {
@@ -364,15 +365,15 @@ func (p *stepPipeline) acknowledgeStep(judged *stepInsertionResult, withdrawn []
 
 	res := p.shard.results.next(p.judge.ResultsUnread)
 	if p.judge.ResultsUnread {
-		*res = StepResult{Ref: StepRef{Key: rec.Key, Incarnation: in.Incarnation, Seq: seq}, Effect: typesv1.Effect(judged.effect)}
-		return Result{Value: res}
+		*res = StepResult{Ref: machine.StepRef{Key: rec.Key, Incarnation: in.Incarnation, Seq: seq}, Effect: typesv1.Effect(judged.effect)}
+		return machine.Result{Value: res}
 	}
 	p.shard.fillResponse(res, rec, done, *st.T)
 	res.Duplicate = false
 	if len(withdrawn) > 0 {
 		res.withdrawn = new(withdrawn)
 	}
-	return Result{Value: res}
+	return machine.Result{Value: res}
 }
 
 // addBackfillFindings adds what the rules have found in a backfill to the response to an observation that is no step. A broken rule makes

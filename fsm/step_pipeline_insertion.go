@@ -230,7 +230,7 @@ func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEve
 // the new step had happened, so that their order is unknown.
 func (p *stepPipeline) scanUntimedSteps(next *judge.Step) (sameEvent uint64, by overtakenByUntimedStep) {
 	in, version := p.in, p.version
-	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
+	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < judge.MaxReplayed; seq-- {
 		st := *in.History.At(seq)
 		after := st.Time - next.Happened()
 		if after < -version.TimeSettings.Tolerance {

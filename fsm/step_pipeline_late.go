@@ -238,7 +238,7 @@ func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *judge.StepRequest)
 	if !table.HasAction(t.Action) {
 		return false
 	}
-	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
+	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < judge.MaxReplayed; seq-- {
 		if st := in.History.At(seq); req.Precedes(st) && version.RuleSet.OpensFor(t.Action, st.T.Action) {
 			return true
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 )
 
 // countMachine returns a result for every command of an entry and keeps no state, so
@@ -21,9 +21,9 @@ type countMachine struct {
 	applied atomic.Uint64
 }
 
-func (m *countMachine) Apply(index uint64, data []byte) ([]fsm.Result, error) {
+func (m *countMachine) Apply(index uint64, data []byte) ([]machine.Result, error) {
 	m.applied.Store(index)
-	return make([]fsm.Result, countCommands(data)), nil
+	return make([]machine.Result, countCommands(data)), nil
 }
 
 func (m *countMachine) Applied() uint64 { return m.applied.Load() }

@@ -12,7 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -160,7 +161,7 @@ func (n *testNode) config(c *testCluster) Config {
 	cfg := Config{
 		ID: testGroup, NodeID: n.id, Machine: n.machine, Stores: n.stores, Transport: n.trans,
 		Confirmer: &testConfirmer{c, n.id}, Timing: LAN(),
-		OnApply: func(_ uint64, entry []byte, _ []fsm.Result) {
+		OnApply: func(_ uint64, entry []byte, _ []machine.Result) {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			n.entrySizes = append(n.entrySizes, len(entry))
@@ -401,9 +402,9 @@ func bubble(t *testing.T, f func(t *testing.T)) {
 }
 
 // wantError checks the reason of an error and its NotApplied.
-func wantError(t *testing.T, err error, reason typesv1.Reason, notApplied bool) *fsm.Error {
+func wantError(t *testing.T, err error, reason typesv1.Reason, notApplied bool) *refusal.Error {
 	t.Helper()
-	var e *fsm.Error
+	var e *refusal.Error
 	if !errors.As(err, &e) {
 		t.Fatalf("got error %v, want %v", err, reason)
 	}

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 )
 
 // viewEvery is the distance between two indexes at which all replicas of a group take views that can be compared.
@@ -17,7 +17,7 @@ type commonViews struct {
 	wanted atomic.Bool
 	mu     sync.Mutex // guards waiting
 	// waiting has a channel for each caller, with room for its view.
-	waiting []chan fsm.Snapshot
+	waiting []chan machine.Snapshot
 }
 
 // applied takes the views that callers wait for, if a common index lies between two entries that the machine has
@@ -38,9 +38,9 @@ func (v *commonViews) applied(m Machine, before, index uint64) {
 // CommonView returns a view of this replica's state. While the group is written to, replicas that are asked at about
 // the same time choose the same index, so that their states can be compared. CommonView waits for that index as
 // long as patience. If it does not come, the view is of the last entry. The caller releases the view.
-func (g *Group) CommonView(patience time.Duration) fsm.Snapshot {
+func (g *Group) CommonView(patience time.Duration) machine.Snapshot {
 	v := &g.adapter.views
-	mine := make(chan fsm.Snapshot, 1)
+	mine := make(chan machine.Snapshot, 1)
 	v.mu.Lock()
 	v.waiting = append(v.waiting, mine)
 	v.wanted.Store(true)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/effort"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -168,7 +168,7 @@ type Config struct {
 
 	// OnApply is called after each applied entry, on the goroutine that applies
 	// entries. It must not block, and must not keep entry or results after it returns.
-	OnApply func(index uint64, entry []byte, results []fsm.Result)
+	OnApply func(index uint64, entry []byte, results []machine.Result)
 	// OnRestore is called after a snapshot replaced the machine's state, also during
 	// Open. The rules for OnApply also hold for OnRestore.
 	OnRestore func(index uint64)

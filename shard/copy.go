@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/text/wording"
@@ -101,7 +101,7 @@ func (c *copies) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 //
 // After a start, the state has entries that Raft has not handed over yet. Raft does that only after a commit, which may need
 // the very follower that waits for this copy. So the place is then read from the log.
-func (c *copies) pin() (fsm.Snapshot, position, error) {
+func (c *copies) pin() (machine.Snapshot, position, error) {
 	view, at, applied, err := c.adapter.pinHanded()
 	if err != nil || at.index >= applied {
 		return view, at, err
@@ -125,7 +125,7 @@ func (c *copies) pin() (fsm.Snapshot, position, error) {
 }
 
 // pinHanded pins the state. It also returns how far Raft has handed its log over, and the last entry that the state has.
-func (r *fsmAdapter) pinHanded() (view fsm.Snapshot, at position, applied uint64, err error) {
+func (r *fsmAdapter) pinHanded() (view machine.Snapshot, at position, applied uint64, err error) {
 	r.handing.Lock()
 	defer r.handing.Unlock()
 	if err = r.haltCause(); err == nil {
@@ -181,7 +181,7 @@ func (s *arrivingSink) Cancel() error {
 // stateCopy reads a view as a full snapshot. One goroutine uses it.
 type stateCopy struct {
 	// view is nil after Close, and pipe is nil before the first Read.
-	view    fsm.Snapshot
+	view    machine.Snapshot
 	pipe    *io.PipeReader
 	writing sync.WaitGroup
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // The state of the restarted leader is ahead of what Raft has handed over, and a change of members lies in between.
 func TestTheCopyOfARestartedLeaderHasTheMembersOfItsIndex(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := newStateCluster(t, fsm.LevelDisk, nil, "a", "b", "c")
+		c := newStateCluster(t, feature.Disk, nil, "a", "b", "c")
 		leader := c.form()
 		away, lost := c.others(leader.id)[0], c.others(leader.id)[1]
 		c.stop(away)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -19,12 +19,12 @@ var ErrNotVoter = errors.New("only a voter of the first configuration can bootst
 
 // newError returns an error of this group. notApplied states that the command will
 // certainly not take effect.
-func (g *Group) newError(reason typesv1.Reason, notApplied bool, format string, args ...any) *fsm.Error {
+func (g *Group) newError(reason typesv1.Reason, notApplied bool, format string, args ...any) *refusal.Error {
 	message := fmt.Sprintf("group %d on node %s: ", g.cfg.ID, g.cfg.NodeID) + fmt.Sprintf(format, args...)
 	if why := g.stall.describe(); why != "" {
 		message += "; the replica is behind: " + why
 	}
-	return &fsm.Error{
+	return &refusal.Error{
 		Reason:     reason,
 		Message:    message,
 		Shard:      g.cfg.ID,
@@ -34,7 +34,7 @@ func (g *Group) newError(reason typesv1.Reason, notApplied bool, format string, 
 
 // notLeader is the error of a node that does not lead, or has not applied its command
 // Lead yet.
-func (g *Group) notLeader() *fsm.Error {
+func (g *Group) notLeader() *refusal.Error {
 	leader, known := g.Leader()
 	if known && leader == g.cfg.NodeID {
 		// Raft has elected this node, but the node does not serve as leader yet, or no
@@ -42,7 +42,7 @@ func (g *Group) notLeader() *fsm.Error {
 		// caller could try.
 		leader, known = "", false
 	}
-	var e *fsm.Error
+	var e *refusal.Error
 	if known {
 		e = g.newError(typesv1.Reason_REASON_NOT_LEADER, true, "this node does not lead; %s does", leader)
 	} else {
@@ -52,15 +52,15 @@ func (g *Group) notLeader() *fsm.Error {
 	return e
 }
 
-func (g *Group) haltedError(notApplied bool) *fsm.Error {
+func (g *Group) haltedError(notApplied bool) *refusal.Error {
 	return g.newError(typesv1.Reason_REASON_GROUP_HALTED, notApplied, "halted: %v", g.adapter.haltCause())
 }
 
-func (g *Group) closedError() *fsm.Error {
+func (g *Group) closedError() *refusal.Error {
 	return g.newError(typesv1.Reason_REASON_UNAVAILABLE, true, "the group is closed")
 }
 
-func (g *Group) unknownOutcome(cause error) *fsm.Error {
+func (g *Group) unknownOutcome(cause error) *refusal.Error {
 	return g.newError(typesv1.Reason_REASON_OUTCOME_UNKNOWN, false, "the outcome of the command is unknown: %v", cause)
 }
 
@@ -70,7 +70,7 @@ func (g *Group) unknownOutcome(cause error) *fsm.Error {
 // wrote the entry. Any other error may come after Raft wrote the entry, and the next
 // leader may still commit it. That includes ErrRaftShutdown, which Raft also returns for
 // entries that were committed and not yet applied.
-func (g *Group) raftError(err error) *fsm.Error {
+func (g *Group) raftError(err error) *refusal.Error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return g.notLeader()

@@ -12,8 +12,8 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/testkit/seed"
+	"github.com/spexio/spex/internal/wire/refusal"
 )
 
 // listOp is an operation on the list: a put of a value, or a read of its length.
@@ -92,7 +92,7 @@ func (f *faults) put(client int, group *Group, value string) {
 	op.Return = f.hist.now()
 	f.hist.mu.Lock()
 	defer f.hist.mu.Unlock()
-	var e *fsm.Error
+	var e *refusal.Error
 	switch {
 	case err == nil:
 		op.Output = applied.Result.Value

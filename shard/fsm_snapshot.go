@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/sys/bug"
 )
 
@@ -22,7 +22,7 @@ func (r *fsmAdapter) Snapshot() (raft.FSMSnapshot, error) {
 	defer r.stall.release()
 	r.lockHanding()
 	defer r.handing.Unlock()
-	var view fsm.Snapshot
+	var view machine.Snapshot
 	if marker := r.marker(); marker != nil {
 		view = markerView{r.applied, marker}
 		r.turns.replay.forget(r)
@@ -53,7 +53,7 @@ func (r *fsmAdapter) snapshotDone() {
 	r.noteLateLocked()
 }
 
-func (r *fsmAdapter) pin() (view fsm.Snapshot, err error) {
+func (r *fsmAdapter) pin() (view machine.Snapshot, err error) {
 	defer bug.Catch(&err, "Snapshot")
 	view = r.machine.Snapshot()
 	if view == nil {
@@ -163,7 +163,7 @@ func (r *fsmAdapter) noteLateLocked() {
 
 // pinned is a view of the state that Raft writes to disk.
 type pinned struct {
-	view    fsm.Snapshot
+	view    machine.Snapshot
 	adapter *fsmAdapter
 	// restores is the value of fsmAdapter.restores when the view was pinned.
 	restores int

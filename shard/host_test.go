@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 )
 
 // single returns the Config of a group with one voter in memory.
@@ -80,7 +80,7 @@ func TestAGroupThatHangsIsClosedLater(t *testing.T) {
 		var h Host
 		cfg := single(1)
 		release := make(chan struct{})
-		cfg.OnApply = func(uint64, []byte, []fsm.Result) { <-release }
+		cfg.OnApply = func(uint64, []byte, []machine.Result) { <-release }
 		g, err := h.Open(cfg)
 		if err != nil {
 			t.Fatal(err)

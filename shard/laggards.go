@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -150,7 +150,7 @@ func (t laggardTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddres
 		} else if !heartbeat {
 			p.refused = true
 		}
-		if full := (*fsm.Error)(nil); errors.As(err, &full) && full.Reason == typesv1.Reason_REASON_DISK_SPACE {
+		if full := (*refusal.Error)(nil); errors.As(err, &full) && full.Reason == typesv1.Reason_REASON_DISK_SPACE {
 			p.obstacle = full.Message
 		}
 	})

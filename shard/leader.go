@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -68,7 +68,7 @@ func (g *Group) announce() {
 
 // awaitLeading waits while this node is Raft's leader but has not applied its command
 // Lead. It returns the term, or the reason why this node does not lead.
-func (g *Group) awaitLeading(ctx context.Context) (uint64, *fsm.Error) {
+func (g *Group) awaitLeading(ctx context.Context) (uint64, *refusal.Error) {
 	for {
 		changed := g.Changes()
 		if g.adapter.haltCause() != nil {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 )
 
 // Machine is a replicated state machine. The group calls Apply, Snapshot and Restore
@@ -18,10 +18,10 @@ type Machine interface {
 	// apply the entry, and the group halts on this node. The refusal of a command is a
 	// Result, not an error. Apply must not change data, which Raft may still send
 	// to other nodes.
-	Apply(index uint64, data []byte) ([]fsm.Result, error)
+	Apply(index uint64, data []byte) ([]machine.Result, error)
 	// Snapshot pins an immutable view of the state. It must be quick: no entry is
 	// applied until it returns.
-	Snapshot() fsm.Snapshot
+	Snapshot() machine.Snapshot
 	// Restore replaces the whole state with the state of a snapshot. On an error the
 	// machine must keep its old state.
 	Restore(r io.Reader) error
@@ -33,7 +33,7 @@ type Machine interface {
 type unreadMachine interface {
 	// ApplyUnread is like Apply, but may leave out values of results. It must not leave out a value that
 	// Config.OnApply needs on a node that does not lead.
-	ApplyUnread(index uint64, data []byte) ([]fsm.Result, error)
+	ApplyUnread(index uint64, data []byte) ([]machine.Result, error)
 }
 
 // Stores holds the durable state of a group. The caller that opened the stores closes
@@ -70,7 +70,7 @@ type Applied struct {
 	// Index is the log index of the entry that carried the command.
 	Index uint64
 	// Result is the machine's result; a refusal is in Result.Err.
-	Result fsm.Result
+	Result machine.Result
 	// Times belongs to the entry. It is nil if the command was in none.
 	Times *EntryTimes
 }

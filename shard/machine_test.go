@@ -14,8 +14,9 @@ import (
 	"go.uber.org/goleak"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -65,7 +66,7 @@ type listMachine struct {
 	shortCount bool
 }
 
-func (m *listMachine) Apply(index uint64, data []byte) ([]fsm.Result, error) {
+func (m *listMachine) Apply(index uint64, data []byte) ([]machine.Result, error) {
 	m.mu.Lock()
 	gate := m.gate
 	m.mu.Unlock()
@@ -78,12 +79,12 @@ func (m *listMachine) Apply(index uint64, data []byte) ([]fsm.Result, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	results := make([]fsm.Result, 0, len(entry.Commands))
+	results := make([]machine.Result, 0, len(entry.Commands))
 	for _, cmd := range entry.Commands {
 		switch kind := cmd.Kind.(type) {
 		case *statev1.Command_Lead:
 			m.state.Leads = append(m.state.Leads, leadRecord{kind.Lead.Term, kind.Lead.NodeId, len(m.state.Values)})
-			results = append(results, fsm.Result{})
+			results = append(results, machine.Result{})
 		case *statev1.Command_Step:
 			result, err := m.put(kind.Step.Key.Id)
 			if err != nil {
@@ -91,7 +92,7 @@ func (m *listMachine) Apply(index uint64, data []byte) ([]fsm.Result, error) {
 			}
 			results = append(results, result)
 		case *statev1.Command_StageChunk:
-			results = append(results, fsm.Result{Value: len(kind.StageChunk.Data)})
+			results = append(results, machine.Result{Value: len(kind.StageChunk.Data)})
 		default:
 			return nil, fmt.Errorf("unknown command %T", kind)
 		}
@@ -106,12 +107,12 @@ func (m *listMachine) Apply(index uint64, data []byte) ([]fsm.Result, error) {
 }
 
 // ApplyUnread is Apply without values in the results.
-func (m *listMachine) ApplyUnread(index uint64, data []byte) ([]fsm.Result, error) {
+func (m *listMachine) ApplyUnread(index uint64, data []byte) ([]machine.Result, error) {
 	results, err := m.Apply(index, data)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.unread++
-	return make([]fsm.Result, len(results)), err
+	return make([]machine.Result, len(results)), err
 }
 
 // read returns how many entries the machine has applied for a caller that reads the results.
@@ -121,23 +122,23 @@ func (m *listMachine) read() int {
 	return m.entries - m.unread
 }
 
-func (m *listMachine) put(value string) (fsm.Result, error) {
+func (m *listMachine) put(value string) (machine.Result, error) {
 	if m.poison != "" {
 		switch value {
 		case m.poison:
-			return fsm.Result{}, errors.New("cannot apply " + value)
+			return machine.Result{}, errors.New("cannot apply " + value)
 		case "panic:" + m.poison:
 			panic("cannot apply " + value)
 		}
 	}
 	if strings.HasPrefix(value, "refuse") {
-		return fsm.Result{Err: fsm.Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "refused")}, nil
+		return machine.Result{Err: refusal.Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "refused")}, nil
 	}
 	m.state.Values = append(m.state.Values, value)
-	return fsm.Result{Value: len(m.state.Values)}, nil
+	return machine.Result{Value: len(m.state.Values)}, nil
 }
 
-func (m *listMachine) Snapshot() fsm.Snapshot {
+func (m *listMachine) Snapshot() machine.Snapshot {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.state

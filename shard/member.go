@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -138,7 +138,7 @@ func (g *Group) checkChange(c MemberChange) error {
 	return nil
 }
 
-func (g *Group) refuseChange(format string, args ...any) *fsm.Error {
+func (g *Group) refuseChange(format string, args ...any) *refusal.Error {
 	return g.newError(typesv1.Reason_REASON_PLACEMENT_CHANGED, true, "the members were not changed: "+format, args...)
 }
 

@@ -1,7 +1,7 @@
 package shard
 
 import (
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -33,7 +33,7 @@ func (g *Group) NoMemory() string {
 }
 
 // mayBegin returns an error if one of the commands needs memory that the group may not use.
-func (g *Group) mayBegin(cmds []*statev1.Command) *fsm.Error {
+func (g *Group) mayBegin(cmds []*statev1.Command) *refusal.Error {
 	refused := g.noMemory.Load()
 	if refused == nil {
 		return nil
@@ -46,7 +46,7 @@ func (g *Group) mayBegin(cmds []*statev1.Command) *fsm.Error {
 	return nil
 }
 
-func (g *Group) memoryError(r *memoryRefusal) *fsm.Error {
+func (g *Group) memoryError(r *memoryRefusal) *refusal.Error {
 	return g.newError(typesv1.Reason_REASON_MEMORY, true, "%s", r.why)
 }
 

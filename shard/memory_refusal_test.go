@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -16,7 +16,7 @@ func TestAGroupWithoutMemoryRefusesNewInstances(t *testing.T) {
 		leader := c.leader()
 		g := leader.group
 		isRefusal := func(err error) bool {
-			e, ok := err.(*fsm.Error)
+			e, ok := err.(*refusal.Error)
 			return ok && e.Reason == typesv1.Reason_REASON_MEMORY && e.NotApplied && strings.Contains(e.Message, "no memory")
 		}
 		begin := &statev1.Command{Kind: &statev1.Command_InitInstance{InitInstance: &statev1.InitInstance{}}}

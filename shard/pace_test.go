@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -113,9 +113,9 @@ func TestAGroupClosesDuringASnapshot(t *testing.T) {
 // largeMachine has a snapshot that takes half a minute.
 type largeMachine struct{ Machine }
 
-func (m largeMachine) Snapshot() fsm.Snapshot { return largeSnapshot{m.Machine.Snapshot()} }
+func (m largeMachine) Snapshot() machine.Snapshot { return largeSnapshot{m.Machine.Snapshot()} }
 
-type largeSnapshot struct{ fsm.Snapshot }
+type largeSnapshot struct{ machine.Snapshot }
 
 func (largeSnapshot) WriteTo(w io.Writer) (size int64, err error) {
 	for range 300 {
@@ -189,9 +189,9 @@ func TestALateSnapshotIsWrittenWithoutPauses(t *testing.T) {
 // slowMachine has a snapshot of ten pieces.
 type slowMachine struct{ Machine }
 
-func (slowMachine) Snapshot() fsm.Snapshot { return tenPieces{} }
+func (slowMachine) Snapshot() machine.Snapshot { return tenPieces{} }
 
-type tenPieces struct{ fsm.Snapshot }
+type tenPieces struct{ machine.Snapshot }
 
 func (tenPieces) WriteTo(w io.Writer) (int64, error) {
 	for range 10 {

@@ -6,9 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/effort"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/wire/refusal"
 )
 
 // call is one call of Propose or ProposeAll. The queue's mutex guards all fields
@@ -36,7 +37,7 @@ type call struct {
 	// dropped.
 	abandoned bool
 	// err is the first failure.
-	err *fsm.Error
+	err *refusal.Error
 }
 
 // item is one command of a call, as long as it has no outcome.
@@ -76,7 +77,7 @@ type queue struct {
 	tick    *time.Timer
 	flushed time.Time
 	// err is the reason why the queue is closed, nil while it is open.
-	err *fsm.Error
+	err *refusal.Error
 }
 
 func newQueue(limit int, budget *effort.Budget) *queue {
@@ -85,7 +86,7 @@ func newQueue(limit int, budget *effort.Budget) *queue {
 
 // add queues the commands of a call, all or none. It reports whether there was room,
 // and returns the reason if the queue is closed.
-func (q *queue) add(c *call, commands [][]byte) (room bool, closed *fsm.Error) {
+func (q *queue) add(c *call, commands [][]byte) (room bool, closed *refusal.Error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.err != nil {
@@ -143,10 +144,10 @@ func (q *queue) resolve(batch []item, outcomes []Applied) {
 }
 
 // fail passes one error to all items of a batch. The caller must not hold the mutex.
-func (q *queue) fail(batch []item, err *fsm.Error) {
+func (q *queue) fail(batch []item, err *refusal.Error) {
 	outcomes := make([]Applied, len(batch))
 	for i := range outcomes {
-		outcomes[i] = Applied{Result: fsm.Result{Err: err}}
+		outcomes[i] = Applied{Result: machine.Result{Err: err}}
 	}
 	q.resolve(batch, outcomes)
 }
@@ -166,7 +167,7 @@ func (c *call) settle(pos int, outcome Applied) {
 }
 
 // failAll fails all queued commands.
-func (q *queue) failAll(err *fsm.Error) {
+func (q *queue) failAll(err *refusal.Error) {
 	q.mu.Lock()
 	batch := q.removeAllLocked()
 	q.mu.Unlock()
@@ -175,7 +176,7 @@ func (q *queue) failAll(err *fsm.Error) {
 
 // close fails all queued commands, and makes the queue refuse later ones. If the queue is
 // closed already, it keeps the first reason.
-func (q *queue) close(err *fsm.Error) {
+func (q *queue) close(err *refusal.Error) {
 	q.mu.Lock()
 	var batch []item
 	if q.err == nil {

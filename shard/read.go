@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -13,7 +13,7 @@ import (
 type readResult struct {
 	// commit is the commit index that the reads must wait for.
 	commit uint64
-	err    *fsm.Error
+	err    *refusal.Error
 }
 
 // ReadIndex prepares a linearizable read. After ReadIndex has returned, the state of
@@ -22,7 +22,7 @@ type readResult struct {
 // call. Another replica may serve the same read after it has applied the returned index
 // (WaitApplied).
 //
-// An error is an *fsm.Error: NOT_LEADER when this node does not lead or was deposed,
+// An error is an *refusal.Error: NOT_LEADER when this node does not lead or was deposed,
 // NO_LEADER when no majority confirmed in time, QUEUE_FULL, GROUP_HALTED or
 // UNAVAILABLE.
 //
@@ -113,7 +113,7 @@ func (g *Group) WaitApplied(ctx context.Context, index uint64) error {
 }
 
 // waitError returns the error for an index that was not reached.
-func (g *Group) waitError(index uint64, err error) *fsm.Error {
+func (g *Group) waitError(index uint64, err error) *refusal.Error {
 	switch {
 	case errors.Is(err, errHalted):
 		return g.haltedError(true)
@@ -157,7 +157,7 @@ func (g *Group) readLoop() {
 
 // confirmRound runs one round for all reads that arrived before it. It returns the
 // commit index at the beginning of the round.
-func (g *Group) confirmRound() (uint64, *fsm.Error) {
+func (g *Group) confirmRound() (uint64, *refusal.Error) {
 	term, ok := g.Leading()
 	if !ok {
 		if g.adapter.haltCause() != nil {

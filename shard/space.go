@@ -1,7 +1,7 @@
 package shard
 
 import (
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -24,7 +24,7 @@ func (g *Group) RefuseGrowth(why string) {
 }
 
 // mayGrow returns an error if one of the commands adds data and the group refuses that.
-func (g *Group) mayGrow(cmds []*statev1.Command) *fsm.Error {
+func (g *Group) mayGrow(cmds []*statev1.Command) *refusal.Error {
 	why := g.noGrowth.Load()
 	if why == nil {
 		return nil

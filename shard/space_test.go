@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -16,7 +16,7 @@ func TestAGroupThatMustNotGrowRefusesOnlyWhatGrows(t *testing.T) {
 		leader := c.leader()
 		leader.group.RefuseGrowth("the disks are full")
 		_, err := leader.group.Propose(context.Background(), put("v"))
-		e, ok := err.(*fsm.Error)
+		e, ok := err.(*refusal.Error)
 		if !ok || e.Reason != typesv1.Reason_REASON_DISK_SPACE || !e.NotApplied || !strings.Contains(e.Message, "the disks are full") {
 			t.Fatalf("a step: %v", err)
 		}

@@ -9,7 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 )
 
 // wantStalled checks that a replica is stalled on that wait.
@@ -73,7 +74,7 @@ func TestErrorsOfAStalledReplicaSayWhatItWaitsFor(t *testing.T) {
 
 func TestAWaitForACheckpointIsAStall(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := newStateCluster(t, fsm.LevelDisk, nil, "a")
+		c := newStateCluster(t, feature.Disk, nil, "a")
 		n, well := c.form(), make(chan struct{})
 		c.snapshot(n)
 		c.disks[n.id].setHook(func(errorfs.Op) error {
@@ -100,12 +101,12 @@ type delayedMachine struct {
 	apply, pin, restore time.Duration
 }
 
-func (m *delayedMachine) Apply(index uint64, data []byte) ([]fsm.Result, error) {
+func (m *delayedMachine) Apply(index uint64, data []byte) ([]machine.Result, error) {
 	time.Sleep(m.apply)
 	return m.Machine.Apply(index, data)
 }
 
-func (m *delayedMachine) Snapshot() fsm.Snapshot {
+func (m *delayedMachine) Snapshot() machine.Snapshot {
 	time.Sleep(m.pin)
 	return m.Machine.Snapshot()
 }

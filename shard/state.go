@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/sys/failpoint"
@@ -108,7 +108,7 @@ type markerView struct {
 	marker []byte
 }
 
-var _ fsm.Snapshot = markerView{}
+var _ machine.Snapshot = markerView{}
 
 func (v markerView) Index() uint64 { return v.index }
 func (v markerView) Release()      {}

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	"github.com/spexio/spex/internal/testkit/crashfs"
@@ -98,7 +99,7 @@ func (c *stateCluster) form() *testNode {
 		c.start(id)
 	}
 	c.bootstrap(c.ids, nil)
-	payload, _, err := fsm.NewPayload(&statev1.SpecificationContent{Model: &statev1.ModelContent{}, Specification: &typesv1.Specification{
+	payload, _, err := machine.NewPayload(&statev1.SpecificationContent{Model: &statev1.ModelContent{}, Specification: &typesv1.Specification{
 		Name: "order", InitialState: "new", Transitions: []*typesv1.Transition{{From: "new", Action: "pay", To: "paid"}},
 	}})
 	if err != nil {
@@ -106,7 +107,7 @@ func (c *stateCluster) form() *testNode {
 	}
 	leader := c.leader()
 	c.mustPropose(leader, &statev1.Command{Kind: &statev1.Command_InstallSpecification{InstallSpecification: &statev1.InstallSpecification{
-		Spec: fsm.SpecKey{Namespace: "default", Name: "order", Version: 1}.Proto(), Payload: payload, Mode: typesv1.ModelMode_MODEL_MODE_LEARNING, ModeRevision: 1,
+		Spec: machine.SpecKey{Namespace: "default", Name: "order", Version: 1}.Proto(), Payload: payload, Mode: typesv1.ModelMode_MODEL_MODE_LEARNING, ModeRevision: 1,
 	}}})
 	return leader
 }
@@ -120,7 +121,9 @@ func (c *stateCluster) mustPropose(n *testNode, cmd *statev1.Command) uint64 {
 	return applied.Index
 }
 
-func orderKey(i int) fsm.Key { return fsm.Key{Namespace: "default", ID: fmt.Sprint("order-", i)} }
+func orderKey(i int) machine.Key {
+	return machine.Key{Namespace: "default", ID: fmt.Sprint("order-", i)}
+}
 
 func beginOrder(i int) *statev1.Command {
 	return &statev1.Command{Kind: &statev1.Command_InitInstance{InitInstance: &statev1.InitInstance{

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/testkit/crashfs"
 	"github.com/spexio/spex/internal/testkit/long"
@@ -132,7 +133,7 @@ func (o *outages) check(c *stateCluster) (seen map[string]int, wrong []error) {
 	seen = map[string]int{}
 	for i, im := range o.images {
 		window, err := im.start(c, false)
-		if err == nil && c.level < fsm.LevelDisk && (im.snapshot == nil || !isMarker(im.snapshot)) {
+		if err == nil && c.level < feature.Disk && (im.snapshot == nil || !isMarker(im.snapshot)) {
 			_, err = im.start(c, true) // the way back
 		}
 		if seen[window]++; err != nil {
@@ -240,7 +241,7 @@ func (hastyState) Checkpoint(context.Context) error { return nil }
 func TestPowerLossDuringCheckpoints(t *testing.T) {
 	unsynced, rounds := long.Pick([]int{0}, []int{0, 50, 100}), long.Pick(1, 4)
 	run := func(t *testing.T, configure func(*Config)) (*stateCluster, *outages) {
-		c := newStateCluster(t, fsm.LevelDisk, configure, "a")
+		c := newStateCluster(t, feature.Disk, configure, "a")
 		o := c.watchOutages("a", unsynced)
 		leader := c.form()
 		for range rounds {
@@ -267,7 +268,7 @@ func TestPowerLossDuringCheckpoints(t *testing.T) {
 func TestPowerLossDuringACopy(t *testing.T) {
 	unsynced := long.Pick([]int{0}, []int{0, 50, 100})
 	bubble(t, func(t *testing.T) {
-		c := newStateCluster(t, fsm.LevelDisk, nil, "a", "b", "c")
+		c := newStateCluster(t, feature.Disk, nil, "a", "b", "c")
 		leader := c.form()
 		away := c.others(leader.id)[0]
 		c.write(leader, 2)
@@ -290,7 +291,7 @@ func TestPowerLossDuringACopy(t *testing.T) {
 func TestPowerLossDuringTheConversion(t *testing.T) {
 	unsynced := long.Pick([]int{0}, []int{0, 50, 100})
 	bubble(t, func(t *testing.T) {
-		c := newStateCluster(t, fsm.LevelDisk-1, nil, "a")
+		c := newStateCluster(t, feature.Disk-1, nil, "a")
 		c.inMemory = true
 		n := c.form()
 		c.write(n, 4)
@@ -310,7 +311,7 @@ func TestPowerLossDuringTheConversion(t *testing.T) {
 		n.stores = raw
 		o = c.watchOutages("a", unsynced)
 		c.start("a")
-		c.level = fsm.LevelDisk
+		c.level = feature.Disk
 		c.leader().group.SetFeatureLevel(c.level)
 		c.eventually("a marker in the idle group", func() bool { kind, _ := newest(t, n.stores); return kind == "marker" })
 		wantNoLoss(c, o, "full snapshot, newer state", "marker, same state")

@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/testkit/long"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -22,8 +24,8 @@ import (
 func TestRestartSkipsWhatTheStateHas(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var applied atomic.Int32
-		c := newStateCluster(t, fsm.LevelDisk, func(cfg *Config) {
-			cfg.OnApply = func(uint64, []byte, []fsm.Result) { applied.Add(1) }
+		c := newStateCluster(t, feature.Disk, func(cfg *Config) {
+			cfg.OnApply = func(uint64, []byte, []machine.Result) { applied.Add(1) }
 		}, "a")
 		n := c.form()
 		c.write(n, 2)
@@ -47,7 +49,7 @@ func TestRestartSkipsWhatTheStateHas(t *testing.T) {
 
 // The end of the log is lost, but the state has these entries. New ones must not be skipped in their place.
 func TestTheOnlyVoterContinuesAfterItsState(t *testing.T) {
-	for _, level := range []uint32{fsm.LevelDisk - 1, fsm.LevelDisk} {
+	for _, level := range []uint32{feature.Disk - 1, feature.Disk} {
 		bubble(t, func(t *testing.T) {
 			c := newStateCluster(t, level, nil, "a")
 			n := c.form()
@@ -73,7 +75,7 @@ func TestBackToTheOldReleaseAndForwardAgain(t *testing.T) {
 	long.Only(t)
 	for _, oldCuts := range []bool{false, true} {
 		bubble(t, func(t *testing.T) {
-			c := newStateCluster(t, fsm.LevelDisk-1, nil, "a", "b")
+			c := newStateCluster(t, feature.Disk-1, nil, "a", "b")
 			c.write(c.form(), 12)
 			c.awaitSame(c.ids...)
 			c.cutLog(c.nodes["a"])
@@ -113,10 +115,10 @@ func (s risingSnapshots) Create(v raft.SnapshotVersion, index, term uint64, c ra
 
 func TestAFullSnapshotIsAbandonedWhenTheLevelRises(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := newStateCluster(t, fsm.LevelDisk-1, nil, "a")
+		c := newStateCluster(t, feature.Disk-1, nil, "a")
 		n := c.nodes["a"]
 		n.stores.Snapshots = risingSnapshots{n.stores.Snapshots, func() {
-			n.group.SetFeatureLevel(fsm.LevelDisk)
+			n.group.SetFeatureLevel(feature.Disk)
 			time.Sleep(time.Second)
 		}}
 		c.snapshot(c.form())
@@ -144,7 +146,7 @@ func TestACopyWaitsForRoomAndSucceedsWhileWritesGoOn(t *testing.T) {
 		var begun atomic.Int32
 		var free atomic.Uint64
 		pass := make(chan struct{})
-		c := newStateCluster(t, fsm.LevelDisk, func(cfg *Config) {
+		c := newStateCluster(t, feature.Disk, func(cfg *Config) {
 			cfg.TrailingBytes, cfg.Transport = 1, slowCopies{cfg.Transport.(testTransport), &begun, pass}
 			cfg.Room = func(context.Context, string, uint64) (uint64, bool) { return free.Load(), true }
 			cfg.Machine.(*diskstate.Machine).SetCacheBytes(1 << 20)
@@ -187,7 +189,7 @@ func TestACopyWaitsForRoomAndSucceedsWhileWritesGoOn(t *testing.T) {
 
 func TestTheLogIsHeldWithinBounds(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := newStateCluster(t, fsm.LevelDisk, nil, "a")
+		c := newStateCluster(t, feature.Disk, nil, "a")
 		r := c.start("a").group.adapter
 		r.mu.Lock()
 		r.applied, r.entryBytes = 10_000, holdBytes/5000
@@ -221,7 +223,7 @@ func TestAStalledStateSlowsCallers(t *testing.T) {
 	for name, full := range map[string]bool{"hangs": false, "full": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				c := newStateCluster(t, fsm.LevelDisk, nil, "a", "b", "c")
+				c := newStateCluster(t, feature.Disk, nil, "a", "b", "c")
 				leader := c.form()
 				c.snapshot(leader)
 				disk, well := c.disks[leader.id], make(chan struct{})
@@ -279,7 +281,7 @@ func (s *failingState) Err() error {
 // The command may rest on a read that failed, so the other replicas must not get it.
 func TestNothingIsProposedAfterAFailedRead(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := newStateCluster(t, fsm.LevelDisk, func(cfg *Config) { cfg.Stores.State = &failingState{DiskState: cfg.Stores.State} }, "a", "b", "c")
+		c := newStateCluster(t, feature.Disk, func(cfg *Config) { cfg.Stores.State = &failingState{DiskState: cfg.Stores.State} }, "a", "b", "c")
 		leader := c.form()
 		leader.group.cfg.Stores.State.(*failingState).err.Store(&diskstate.ErrDamaged)
 		if _, err := leader.group.Propose(t.Context(), beginOrder(0)); err == nil || !errors.Is(leader.group.Status().Halted, diskstate.ErrDamaged) {
@@ -294,7 +296,7 @@ func TestTheLogToReplayIsBoundedForTheHost(t *testing.T) {
 		turns := newTurns()
 		turns.replay.limit = 10 * (commandBytes + 300)
 		shared := func(cfg *Config) { cfg.turns = turns }
-		idle, busy := newStateCluster(t, fsm.LevelDisk, shared, "a"), newStateCluster(t, fsm.LevelDisk, shared, "a")
+		idle, busy := newStateCluster(t, feature.Disk, shared, "a"), newStateCluster(t, feature.Disk, shared, "a")
 		idle.write(idle.form(), 5)
 		n := busy.form()
 		for range 20 {
@@ -315,7 +317,7 @@ func TestTheLogToReplayIsBoundedForTheHost(t *testing.T) {
 	})
 }
 
-// fullSnapshots is a state below fsm.LevelDisk.
+// fullSnapshots is a state below feature.Disk.
 type fullSnapshots struct{ DiskState }
 
 func (fullSnapshots) Marker() []byte { return nil }

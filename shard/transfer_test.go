@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -87,7 +87,7 @@ func TestLeadershipIsHandedToAnHeirOrNobody(t *testing.T) {
 						"a transfer":   func(ctx context.Context) error { return old.group.TransferLeadership(ctx, "") },
 					} {
 						err := hand(context.Background())
-						if fsm.ReasonOf(err) != typesv1.Reason_REASON_PLACEMENT_CHANGED {
+						if refusal.ReasonOf(err) != typesv1.Reason_REASON_PLACEMENT_CHANGED {
 							t.Errorf("%s: %v", how, err)
 						}
 					}

@@ -15,11 +15,11 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/wire/frames"
 	"github.com/spexio/spex/internal/wire/inflight"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -108,7 +108,7 @@ func tooLarge(size int64) error {
 func (in *intake) decompress(pieces mem.BufferSlice) ([]byte, error) {
 	compressor := encoding.GetCompressor(in.stream.RecvCompress())
 	if compressor == nil {
-		return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "a message is compressed, but the call names no compression: set grpc-encoding")
+		return nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "a message is compressed, but the call names no compression: set grpc-encoding")
 	}
 	expand := func(to io.Writer) (int64, error) {
 		from := pieces.Reader()
@@ -121,7 +121,7 @@ func (in *intake) decompress(pieces mem.BufferSlice) ([]byte, error) {
 	}
 	size, err := expand(io.Discard)
 	if err != nil {
-		return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the request cannot be decompressed: %v", err)
+		return nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the request cannot be decompressed: %v", err)
 	}
 	if size > MaxRequestBytes {
 		return nil, tooLarge(size)
@@ -189,7 +189,7 @@ func (r *room) leave() {
 // refusalFor returns the error for the client. Its reason tells the client to try again.
 func refusalFor(err error) error {
 	if errors.Is(err, inflight.ErrFull) {
-		return &fsm.Error{Reason: typesv1.Reason_REASON_QUEUE_FULL, Message: err.Error(), NotApplied: true}
+		return &refusal.Error{Reason: typesv1.Reason_REASON_QUEUE_FULL, Message: err.Error(), NotApplied: true}
 	}
 	return err
 }

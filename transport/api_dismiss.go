@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -43,14 +43,14 @@ func admission(ctx context.Context) context.Context {
 
 // dismissal returns why the stream of a caller ends that is no longer admitted, and the refusal of the calls
 // that the stream has not begun. The refusal tells clients to try again, as they may have a newer token.
-func dismissal(admitted context.Context) (end, refusal error) {
+func dismissal(admitted context.Context) (end, refused error) {
 	cause := context.Cause(admitted)
-	refusal = fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%v: send the call again with another token, and with the same request id", cause)
+	refused = refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%v: send the call again with another token, and with the same request id", cause)
 	e := api.ErrorOf(cause)
 	if e == nil {
-		return cause, refusal // the stream itself has ended
+		return cause, refused // the stream itself has ended
 	}
 	unseen := *e
 	unseen.NotApplied = true
-	return &unseen, refusal
+	return &unseen, refused
 }

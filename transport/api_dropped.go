@@ -8,12 +8,12 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/node/accounts"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -59,7 +59,7 @@ func (s *apiServer) countDropped(ctx context.Context, counts []*spexv1.DroppedSt
 		}
 		counter, ok := s.backend.(dropCounter)
 		if !ok {
-			return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "this server keeps no accounts: leave the field dropped out")
+			return refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "this server keeps no accounts: leave the field dropped out")
 		}
 		if err := counter.CountDropped(callctx.WithLimits(ctx, caller.Limits(method)), dropped); err != nil {
 			return err

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -363,7 +363,7 @@ func mustMarshal(m proto.Message) []byte {
 	return data
 }
 
-var errNoLeader = &fsm.Error{Reason: typesv1.Reason_REASON_NO_LEADER, Message: "shard 3 has no leader", Shard: 3, NotApplied: true}
+var errNoLeader = &refusal.Error{Reason: typesv1.Reason_REASON_NO_LEADER, Message: "shard 3 has no leader", Shard: 3, NotApplied: true}
 
 const (
 	invalid  = typesv1.Reason_REASON_INVALID_ARGUMENT

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/api/graph"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -65,7 +65,7 @@ func (s *apiServer) draw(ctx context.Context, req *spexv1.GetGraphRequest, model
 	}
 	resp, fits, err := graph.Of(ctx, req, model, deviations)
 	if err == nil && !fits {
-		err = fsm.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the model has more than %d states or %d transitions: ask for the view MAIN or DEVIATIONS", graph.MaxStates, graph.MaxMoves)
+		err = refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the model has more than %d states or %d transitions: ask for the view MAIN or DEVIATIONS", graph.MaxStates, graph.MaxMoves)
 	}
 	return resp, err
 }

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -40,7 +40,7 @@ func TestLongErrorsReachEveryClient(t *testing.T) {
 		{strings.Repeat("a\xff", 3000), 900}, // is not UTF-8
 	} {
 		b.mu.Lock()
-		b.fail = fsm.Errorf(typesv1.Reason_REASON_MODEL_NOT_EQUIVALENT, "%s", tc.message)
+		b.fail = refusal.Errorf(typesv1.Reason_REASON_MODEL_NOT_EQUIVALENT, "%s", tc.message)
 		b.mu.Unlock()
 		_, err := spexv1.NewInstanceServiceClient(conn).GetInstance(apiContext(t), &spexv1.GetInstanceRequest{Namespace: "default", Id: "i"})
 		e := ErrorFromStatus(err)

@@ -10,10 +10,10 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -171,7 +171,7 @@ func (s *apiServer) runOpen(ctx context.Context, srv any, ss grpc.ServerStream, 
 		return ctx.Err()
 	case <-draining:
 		cancel()
-		return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the node is stopping: continue with the last cursor on another node")
+		return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the node is stopping: continue with the last cursor on another node")
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -17,7 +17,7 @@ import (
 // TestUnknownOutcomeWithoutRequestID: proxies repeat a call after UNAVAILABLE. That must not happen if the
 // call may have been applied and has no request id.
 func TestUnknownOutcomeWithoutRequestID(t *testing.T) {
-	inDoubt := &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: "the leader is gone" + api.SendAgain, Shard: 3}
+	inDoubt := &refusal.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: "the leader is gone" + api.SendAgain, Shard: 3}
 	b := &fakeBackend{}
 	h := startAPI(t, b, APIOptions{})
 	step := func(id string) *spexv1.TransitionRequest {
@@ -84,8 +84,8 @@ func TestUnknownOutcomeWithoutRequestID(t *testing.T) {
 		}{
 			{"without an id", "", inDoubt, codes.Aborted},
 			{"with an id", "payment-1", inDoubt, codes.Unavailable},
-			{"not applied", "", fsm.Errorf(typesv1.Reason_REASON_NO_LEADER, "no leader"), codes.Unavailable},
-			{"refused", "", fsm.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "no instance"), codes.NotFound},
+			{"not applied", "", refusal.Errorf(typesv1.Reason_REASON_NO_LEADER, "no leader"), codes.Unavailable},
+			{"refused", "", refusal.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "no instance"), codes.NotFound},
 		} {
 			b.mu.Lock()
 			b.fail = tc.fail
@@ -102,4 +102,4 @@ func TestUnknownOutcomeWithoutRequestID(t *testing.T) {
 	}
 }
 
-func statusOfDetail(d *typesv1.ErrorDetail) error { return StatusFromError(fsm.ErrorFromDetail(d)) }
+func statusOfDetail(d *typesv1.ErrorDetail) error { return StatusFromError(refusal.FromDetail(d)) }

@@ -9,11 +9,11 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/frames"
 	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -106,7 +106,7 @@ func receiveCounted(read func(any) error, into any) error {
 		return err
 	}
 	if err := proto.Unmarshal(raw.Data, req); err != nil {
-		return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the request cannot be decoded: %v", err)
+		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the request cannot be decoded: %v", err)
 	}
 	return nil
 }

@@ -5,11 +5,11 @@ import (
 	"context"
 	"slices"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/node/accounts"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/batch"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -65,11 +65,11 @@ func (s *apiServer) noteAllRefused(ctx context.Context, why typesv1.Reason, requ
 func (s *apiServer) refuseWhole(ctx context.Context, req any, err error) error {
 	switch req := req.(type) {
 	case *spexv1.InitInstanceRequest:
-		s.noteAllRefused(ctx, fsm.ReasonOf(err), accounts.AsStep(req))
+		s.noteAllRefused(ctx, refusal.ReasonOf(err), accounts.AsStep(req))
 	case *spexv1.TransitionRequest:
-		s.noteAllRefused(ctx, fsm.ReasonOf(err), req)
+		s.noteAllRefused(ctx, refusal.ReasonOf(err), req)
 	case *spexv1.TransitionBatchRequest:
-		s.noteAllRefused(ctx, fsm.ReasonOf(err), req.GetTransitions()...)
+		s.noteAllRefused(ctx, refusal.ReasonOf(err), req.GetTransitions()...)
 	}
 	return err
 }

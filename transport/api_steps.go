@@ -6,12 +6,12 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -26,7 +26,7 @@ func (s *apiServer) Transition(ctx context.Context, req *spexv1.TransitionReques
 		if err := ctx.Err(); err != nil && d.GetReason() == typesv1.Reason_REASON_UNAVAILABLE && !d.GetNotApplied() {
 			return nil, err
 		}
-		return nil, fsm.ErrorFromDetail(d)
+		return nil, refusal.FromDetail(d)
 	}
 	return steps[0].Response, nil
 }
@@ -36,7 +36,7 @@ func (s *apiServer) Transition(ctx context.Context, req *spexv1.TransitionReques
 func (s *apiServer) TransitionBatch(ctx context.Context, req *spexv1.TransitionBatchRequest) (*spexv1.TransitionBatchResponse, error) {
 	if unknown := req.ProtoReflect().GetUnknown(); len(unknown) > 0 { // they may apply to every step
 		number, _, _ := protowire.ConsumeTag(unknown)
-		return nil, s.refuseWhole(ctx, req, fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
+		return nil, s.refuseWhole(ctx, req, refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
 			"the batch has fields that this server does not know (field number %d): upgrade the server, or leave these fields out", number))
 	}
 	steps := req.GetTransitions()
@@ -75,7 +75,7 @@ func (s *apiServer) takeSteps(ctx context.Context, method string, steps []*batch
 	finish := func(steps []*batch.Step) {
 		for _, st := range steps {
 			if st.Err != nil && st.Nameless && !whole {
-				st.Err = api.WithoutRequestID(fsm.ErrorFromDetail(st.Err)).Detail()
+				st.Err = api.WithoutRequestID(refusal.FromDetail(st.Err)).Detail()
 			}
 		}
 		s.metrics.countSteps(steps)
@@ -111,7 +111,7 @@ func (s *apiServer) takeSteps(ctx context.Context, method string, steps []*batch
 	applied := func(steps []*batch.Step) {
 		for _, st := range steps {
 			if st.Err != nil && !whole {
-				caller.Refused(method, fsm.ErrorFromDetail(st.Err))
+				caller.Refused(method, refusal.FromDetail(st.Err))
 			}
 			if st.Response.GetEffect() == typesv1.Effect_EFFECT_FORGOTTEN || len(st.Response.GetReading().GetReplaced()) > 0 { // also by a retry: the first attempt may have no record
 				caller.Deleted(st.Response.GetNamespace(), st.Response.GetId())

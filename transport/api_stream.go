@@ -9,12 +9,13 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/workers"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -30,7 +31,7 @@ func (s *apiServer) TransitionStream(stream grpc.BidiStreamingServer[spexv1.Tran
 		window:   make(chan struct{}, s.opts.StreamWindow),
 		arrived:  make(chan *batch.Step, s.opts.StreamWindow),
 		finished: make(chan *stepCall, s.opts.StreamCalls),
-		lanes:    make(map[fsm.Key]*lane),
+		lanes:    make(map[machine.Key]*lane),
 	}
 	// When the server ends the stream, the receiver is still blocked in Recv. Only the return of
 	// this handler unblocks it: see Lifecycle.Wait.
@@ -63,7 +64,7 @@ type stepStream struct {
 	rooms    sync.Map // the *room of each large *batch.Step, until its answer
 
 	recvErr error // why the receiver ended; set before arrived is closed
-	lanes   map[fsm.Key]*lane
+	lanes   map[machine.Key]*lane
 	ready   []*lane // lanes that have steps and are not busy, in order of arrival
 	running int     // calls under way, <= StreamCalls
 	held    int     // steps read and not answered, <= window
@@ -71,7 +72,7 @@ type stepStream struct {
 
 // lane holds the waiting steps of one instance, in their order.
 type lane struct {
-	key   fsm.Key
+	key   machine.Key
 	steps []*batch.Step
 	busy  bool
 }
@@ -143,7 +144,7 @@ func (t *stepStream) run() error {
 				return err
 			}
 		case <-draining:
-			stopping := fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE,
+			stopping := refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE,
 				"the node is stopping; send the steps that were not answered to another node, with the same request ids")
 			if err := stop(stopping, stopping); err != nil {
 				return err

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/status"
 	"pgregory.net/rapid"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/batch"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -74,7 +74,7 @@ func (b *orderBackend) apply(_ context.Context, steps []*spexv1.TransitionReques
 		case failed[s.Id] != nil:
 			results[i] = failedStep(s, batch.Skipped(failed[s.Id]))
 		case strings.HasPrefix(s.ToState, "fail"):
-			failed[s.Id] = detailFor(fsm.Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "no"))
+			failed[s.Id] = detailFor(refusal.Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "no"))
 			results[i] = failedStep(s, failed[s.Id])
 		default:
 			b.order.applied[s.Id] = append(b.order.applied[s.Id], s.RequestId)

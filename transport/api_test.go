@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -267,8 +267,8 @@ func TestWhatTheBackendReturnsBesidesReasons(t *testing.T) {
 		{"a plain error is our fault", errors.New("boom"), codes.Internal, typesv1.Reason_REASON_INTERNAL},
 		{"an expired context", context.DeadlineExceeded, codes.DeadlineExceeded, typesv1.Reason_REASON_UNAVAILABLE},
 		{"a cancelled context", context.Canceled, codes.Canceled, typesv1.Reason_REASON_UNAVAILABLE},
-		{"unknown instance", fsm.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "no such instance"), codes.NotFound, typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND},
-		{"queue full", fsm.Errorf(typesv1.Reason_REASON_QUEUE_FULL, "full"), codes.ResourceExhausted, typesv1.Reason_REASON_QUEUE_FULL},
+		{"unknown instance", refusal.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "no such instance"), codes.NotFound, typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND},
+		{"queue full", refusal.Errorf(typesv1.Reason_REASON_QUEUE_FULL, "full"), codes.ResourceExhausted, typesv1.Reason_REASON_QUEUE_FULL},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			backend.set(func() { backend.fail = c.fail })

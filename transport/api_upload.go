@@ -8,11 +8,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -33,7 +33,7 @@ func (s *apiServer) ApplySpecification(stream grpc.ClientStreamingServer[spexv1.
 	}
 	m := new(typesv1.Specification)
 	if err := proto.Unmarshal(data, m); err != nil {
-		return fsm.Errorf(typesv1.Reason_REASON_DESERIALISATION_FAILED,
+		return refusal.Errorf(typesv1.Reason_REASON_DESERIALISATION_FAILED,
 			"data is not an encoded spex.types.v1.Specification: %v; send all pieces of the encoded specification, in order", err)
 	}
 	if err := api.CheckKnown(m); err != nil {
@@ -79,7 +79,7 @@ func receiveSpecification(stream grpc.ClientStreamingServer[spexv1.ApplySpecific
 		data = append(data, piece.GetData()...)
 	}
 	if len(data) == 0 {
-		return "", nil, fsm.Errorf(typesv1.Reason_REASON_UPLOAD_INCOMPLETE,
+		return "", nil, refusal.Errorf(typesv1.Reason_REASON_UPLOAD_INCOMPLETE,
 			"data is empty; send an encoded spex.types.v1.Specification in one or more messages before closing the stream")
 	}
 	return namespace, data, nil
@@ -122,7 +122,7 @@ func (s *apiServer) ImportModel(stream grpc.ClientStreamingServer[spexv1.ImportM
 		}
 	}
 	if first == nil {
-		return fsm.Errorf(typesv1.Reason_REASON_UPLOAD_INCOMPLETE,
+		return refusal.Errorf(typesv1.Reason_REASON_UPLOAD_INCOMPLETE,
 			"the stream was closed without a message; name the specification in the first message")
 	}
 	first.Transitions = transitions

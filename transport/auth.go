@@ -9,10 +9,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -104,10 +104,10 @@ func authenticate(ctx context.Context, a Authenticator, fullMethod string) (cont
 		if _, ok := status.FromError(err); ok || api.ErrorOf(err) != nil {
 			return ctx, nil, err
 		}
-		return ctx, nil, fsm.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED, "%v", err)
+		return ctx, nil, refusal.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED, "%v", err)
 	}
 	if c.Name == "" || len(c.Name) > MaxPrincipalBytes || !utf8.ValidString(c.Name) {
-		return ctx, nil, fsm.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED,
+		return ctx, nil, refusal.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED,
 			"the name of the caller has %d bytes; it must have 1 to %d bytes of UTF-8", len(c.Name), MaxPrincipalBytes)
 	}
 	ctx = guard.WithCaller(callctx.WithAddress(callctx.WithPrincipal(ctx, c.Name), c.Address), c)

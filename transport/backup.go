@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/auth/guard"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -41,7 +41,7 @@ func (s *backupServer) ReadState(req *spexv1.ReadStateRequest, stream grpc.Serve
 // RecordBackup records that a backup is complete.
 func (s *backupServer) RecordBackup(ctx context.Context, req *spexv1.RecordBackupRequest) (*spexv1.RecordBackupResponse, error) {
 	if !req.GetBeganAt().IsValid() {
-		return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the request does not say when the backup began")
+		return nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the request does not say when the backup began")
 	}
 	return s.backend.RecordBackup(ctx, req)
 }

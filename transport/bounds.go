@@ -5,8 +5,8 @@ import (
 	"net"
 	"sync/atomic"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/wire/connlimit"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -30,7 +30,7 @@ func (p *places) enter(limit int64, what string) error {
 		return nil
 	}
 	p.leave()
-	e := fsm.Errorf(typesv1.Reason_REASON_QUEUE_FULL, "this node has %d %s, which is the limit: try again after a pause, or use another node", limit, what)
+	e := refusal.Errorf(typesv1.Reason_REASON_QUEUE_FULL, "this node has %d %s, which is the limit: try again after a pause, or use another node", limit, what)
 	e.NotApplied = true
 	return e
 }

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/sys/workers"
@@ -19,6 +18,7 @@ import (
 	"github.com/spexio/spex/internal/wire/deferral"
 	"github.com/spexio/spex/internal/wire/frames"
 	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -186,7 +186,7 @@ func (t *callStream) send(received <-chan error) error {
 
 // stopping is the error for the calls that a node no longer takes.
 func (t *callStream) stopping() error {
-	return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the node is stopping: send the call to another node, with the same request id")
+	return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the node is stopping: send the call to another node, with the same request id")
 }
 
 // open returns how many calls are unanswered.
@@ -291,7 +291,7 @@ func (t *callStream) receive() error {
 			if t.ctx.Err() != nil {
 				return t.ctx.Err()
 			}
-			return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "a message of the stream cannot be decoded: %v", err)
+			return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "a message of the stream cannot be decoded: %v", err)
 		}
 	}
 }

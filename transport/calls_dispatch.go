@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/panics"
@@ -15,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/wire/codec"
 	"github.com/spexio/spex/internal/wire/frames"
 	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -88,7 +88,7 @@ func decodeCall(data []byte, req proto.Message) error {
 		return err
 	}
 	if err := codec.Unmarshal(data, req); err != nil {
-		return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the call cannot be decoded: %v", err)
+		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the call cannot be decoded: %v", err)
 	}
 	return nil
 }
@@ -171,7 +171,7 @@ func (t *callStream) dispatch(f frames.Frame, correction clockCorrection) (field
 		resp, err := callMethod(t, spexv1.FlushService_FlushSteps_FullMethodName, f, correction, &spexv1.FlushStepsRequest{}, t.api.FlushSteps)
 		return answerFlush, resp, err
 	}
-	return 0, nil, &fsm.Error{Reason: typesv1.Reason_REASON_FEATURE_LEVEL, NotApplied: true,
+	return 0, nil, &refusal.Error{Reason: typesv1.Reason_REASON_FEATURE_LEVEL, NotApplied: true,
 		Message: "this node does not know the call: send it as a call of its own, or upgrade the node"}
 }
 

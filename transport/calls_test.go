@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -38,7 +38,7 @@ func (b *leadingBackend) TakeSteps(ctx context.Context, steps []*batch.Step, rea
 		case "next":
 			s.Response.State = "found"
 		case "refused":
-			batch.Fail(steps[i:i+1], detailFor(fsm.Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "no")))
+			batch.Fail(steps[i:i+1], detailFor(refusal.Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "no")))
 		case "lost":
 			batch.Fail(steps[i:i+1], &typesv1.ErrorDetail{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: "in doubt"})
 		}

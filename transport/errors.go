@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -18,7 +18,7 @@ import (
 func CodeOf(reason typesv1.Reason) codes.Code { return api.CodeOf(reason) }
 
 // StatusFromError returns err in the form that a gRPC handler returns: a status with a
-// typesv1.ErrorDetail. Its code follows from the reason of the *fsm.Error in err's chain. An
+// typesv1.ErrorDetail. Its code follows from the reason of the *refusal.Error in err's chain. An
 // expired or cancelled context becomes DeadlineExceeded or Canceled with REASON_UNAVAILABLE; any
 // other error becomes REASON_INTERNAL. A status that already has a detail is returned unchanged,
 // and nil gives nil.
@@ -26,7 +26,7 @@ func StatusFromError(err error) error {
 	if err == nil {
 		return nil
 	}
-	var e *fsm.Error
+	var e *refusal.Error
 	if errors.As(err, &e) && e != nil {
 		// If err wraps e, the message of err says more than that of e.
 		return withDetail(CodeOf(e.Reason), e, err.Error())
@@ -38,11 +38,11 @@ func StatusFromError(err error) error {
 	case isStatus:
 		return withDetail(st.Code(), errorFromPlainStatus(st), st.Message())
 	case errors.Is(err, context.DeadlineExceeded):
-		return withDetail(codes.DeadlineExceeded, &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE}, err.Error())
+		return withDetail(codes.DeadlineExceeded, &refusal.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE}, err.Error())
 	case errors.Is(err, context.Canceled):
-		return withDetail(codes.Canceled, &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE}, err.Error())
+		return withDetail(codes.Canceled, &refusal.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE}, err.Error())
 	default:
-		return withDetail(codes.Internal, &fsm.Error{Reason: typesv1.Reason_REASON_INTERNAL}, err.Error())
+		return withDetail(codes.Internal, &refusal.Error{Reason: typesv1.Reason_REASON_INTERNAL}, err.Error())
 	}
 }
 
@@ -51,11 +51,11 @@ func StatusFromError(err error) error {
 // from the code, and NotApplied is set only where gRPC is certain that no handler ran.
 // ErrorFromStatus returns nil for nil; a caller must check for that before it assigns the result to
 // a variable of type error.
-func ErrorFromStatus(err error) *fsm.Error {
+func ErrorFromStatus(err error) *refusal.Error {
 	if err == nil {
 		return nil
 	}
-	var e *fsm.Error
+	var e *refusal.Error
 	if errors.As(err, &e) && e != nil {
 		return e
 	}
@@ -64,14 +64,14 @@ func ErrorFromStatus(err error) *fsm.Error {
 		st = status.FromContextError(err)
 	}
 	if d := detailOf(st); d != nil {
-		return fsm.ErrorFromDetail(d)
+		return refusal.FromDetail(d)
 	}
 	return errorFromPlainStatus(st)
 }
 
 // errorFromPlainStatus derives an error from the code of a status without a detail.
-func errorFromPlainStatus(st *status.Status) *fsm.Error {
-	e := &fsm.Error{Message: st.Message()}
+func errorFromPlainStatus(st *status.Status) *refusal.Error {
+	e := &refusal.Error{Message: st.Message()}
 	switch st.Code() {
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
 		e.Reason = typesv1.Reason_REASON_UNAVAILABLE
@@ -96,7 +96,7 @@ func errorFromPlainStatus(st *status.Status) *fsm.Error {
 	return e
 }
 
-func withDetail(code codes.Code, e *fsm.Error, message string) error {
+func withDetail(code codes.Code, e *refusal.Error, message string) error {
 	// A detail cannot be encoded if its text is not UTF-8. The client would then get no reason.
 	message = strings.ToValidUTF8(message, "\uFFFD")
 	d := e.Detail()

@@ -11,13 +11,13 @@ import (
 	"google.golang.org/grpc/status"
 	"pgregory.net/rapid"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 func TestErrorsSurviveTheWire(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		in := &fsm.Error{
+		in := &refusal.Error{
 			Reason:        typesv1.Reason(rapid.IntRange(1, len(typesv1.Reason_name)-1).Draw(t, "reason")),
 			Message:       rapid.String().Draw(t, "message"),
 			LeaderID:      rapid.String().Draw(t, "leader"),
@@ -42,9 +42,9 @@ func TestErrorsSurviveTheWire(t *testing.T) {
 }
 
 func TestErrorsKeepTheContextOfTheirWrapping(t *testing.T) {
-	err := fmt.Errorf("shard 3: %w", &fsm.Error{Reason: typesv1.Reason_REASON_QUEUE_FULL, Message: "the queue is full", NotApplied: true})
+	err := fmt.Errorf("shard 3: %w", &refusal.Error{Reason: typesv1.Reason_REASON_QUEUE_FULL, Message: "the queue is full", NotApplied: true})
 	got := ErrorFromStatus(StatusFromError(err))
-	want := &fsm.Error{Reason: typesv1.Reason_REASON_QUEUE_FULL, Message: "shard 3: the queue is full", NotApplied: true}
+	want := &refusal.Error{Reason: typesv1.Reason_REASON_QUEUE_FULL, Message: "shard 3: the queue is full", NotApplied: true}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
@@ -65,8 +65,8 @@ func TestErrorsOfOthers(t *testing.T) {
 		{"bare unavailable", status.Error(codes.Unavailable, "gone"), codes.Unavailable, typesv1.Reason_REASON_UNAVAILABLE, false},
 		{"too large", status.Error(codes.ResourceExhausted, "message larger than max"), codes.ResourceExhausted, typesv1.Reason_REASON_LIMIT_EXCEEDED, false},
 		{"old peer", status.Error(codes.Unimplemented, "unknown method"), codes.Unimplemented, typesv1.Reason_REASON_FEATURE_LEVEL, true},
-		{"not UTF-8", &fsm.Error{Reason: typesv1.Reason_REASON_QUEUE_FULL, Message: "caf\xe9"}, codes.ResourceExhausted, typesv1.Reason_REASON_QUEUE_FULL, false},
-		{"unknown reason", &fsm.Error{Reason: 9999, Message: "from the future", NotApplied: true}, codes.Internal, 9999, true},
+		{"not UTF-8", &refusal.Error{Reason: typesv1.Reason_REASON_QUEUE_FULL, Message: "caf\xe9"}, codes.ResourceExhausted, typesv1.Reason_REASON_QUEUE_FULL, false},
+		{"unknown reason", &refusal.Error{Reason: 9999, Message: "from the future", NotApplied: true}, codes.Internal, 9999, true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -14,7 +14,7 @@ import (
 func (s *apiServer) panicked(method string, p *panics.Panic) error {
 	s.metrics.panics.Inc()
 	p.Log(s.opts.Logger, "method", method)
-	return StatusFromError(&fsm.Error{
+	return StatusFromError(&refusal.Error{
 		Reason:  typesv1.Reason_REASON_INTERNAL,
 		Message: "internal error: the handler panicked; the log of the node has the details",
 	})
@@ -29,7 +29,7 @@ func (s *apiServer) guarded(method string, f func() error) (err error) {
 // panicked does for the request of a peer what apiServer.panicked does for the call of a client.
 func (n *PeerNet) panicked(method string, p *panics.Panic) error {
 	p.Log(n.log, "method", method)
-	return StatusFromError(&fsm.Error{
+	return StatusFromError(&refusal.Error{
 		Reason:  typesv1.Reason_REASON_INTERNAL,
 		Message: "node " + n.cfg.NodeID + " panicked while it served the request; its log has the details",
 	})

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -94,7 +94,7 @@ func oneStep[Req, Resp any](stream grpc.BidiStreamingClient[Req, Resp], req *Req
 			return cmp.Or(first, err)
 		}
 		if d := failure(resp); d != nil && first == nil {
-			first = fsm.ErrorFromDetail(d)
+			first = refusal.FromDetail(d)
 		}
 	}
 }

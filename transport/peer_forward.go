@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
@@ -39,7 +39,7 @@ func (p *Peers) forwardOnLink(ctx context.Context, to string, req *peerv1.Forwar
 	}
 	forward := &peerv1.LinkForward{Request: req, TraceParent: trace.Parent, TraceState: trace.State}
 	answer, err := link.call(ctx.Done(), &peerv1.LinkCall{Group: req.GetTarget().GetGroup(), Request: &peerv1.LinkCall_Forward{Forward: forward}}, timeout)
-	var own *fsm.Error
+	var own *refusal.Error
 	switch {
 	case err == nil:
 		return answer.GetForward(), nil

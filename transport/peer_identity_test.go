@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -228,7 +228,7 @@ func TestClosingAWrongConnectionLeavesOutcomesOpen(t *testing.T) {
 				m.start("n2", "b:1", &fakeHandler{forward: func(ctx context.Context, _ *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
 					arrived.Store(true)
 					<-ctx.Done()
-					return nil, fsm.Errorf(typesv1.Reason_REASON_INTERNAL, "nobody waits for this answer")
+					return nil, refusal.Errorf(typesv1.Reason_REASON_INTERNAL, "nobody waits for this answer")
 				}}, nil)
 				m.start("n3", "c:1", nil, nil)
 				m.announce("relay", "c:1")

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -17,7 +17,7 @@ func TestMovedPeerIsAnswered(t *testing.T) {
 	m := newPeerMesh(t)
 	answer := func(name string) *fakeHandler {
 		return &fakeHandler{forward: func(context.Context, *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s", name)
+			return nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s", name)
 		}}
 	}
 	at := func(address string) func(*NetConfig) { return func(c *NetConfig) { c.Address = address } }
@@ -25,7 +25,7 @@ func TestMovedPeerIsAnswered(t *testing.T) {
 	n2 := m.start("n2", "b:1", answer("old n2"), at("b:1"))
 	forward := func(from *meshNode, to string) string {
 		_, err := from.Peers().Forward(t.Context(), to, &peerv1.ForwardRequest{})
-		var e *fsm.Error
+		var e *refusal.Error
 		if !errors.As(err, &e) {
 			t.Fatalf("%s to %s: %v", from.NodeID(), to, err)
 		}

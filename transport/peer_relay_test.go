@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
@@ -37,12 +37,12 @@ func TestARelayPassesCallsOn(t *testing.T) {
 	sender, receiver, relay := relayedNodes(t, &fakeHandler{
 		confirm: func(_ context.Context, req *peerv1.ConfirmRequest) (*peerv1.ConfirmResponse, error) {
 			if req.GetTerm() == 0 {
-				return nil, fsm.Errorf(typesv1.Reason_REASON_NOT_LEADER, "refused")
+				return nil, refusal.Errorf(typesv1.Reason_REASON_NOT_LEADER, "refused")
 			}
 			return &peerv1.ConfirmResponse{Confirmed: req.GetTarget().GetFrom() == "n1", Term: req.GetTerm()}, nil
 		},
 		forward: func(_ context.Context, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_NOT_LEADER, "%s", req.GetPrincipal())
+			return nil, refusal.Errorf(typesv1.Reason_REASON_NOT_LEADER, "%s", req.GetPrincipal())
 		},
 	})
 	peers, ctx := sender.Peers(), t.Context()

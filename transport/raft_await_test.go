@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -44,7 +44,7 @@ func testReplicationWaitsForAPeerThatIsAway(t *testing.T) {
 	var open atomic.Bool
 	n2 := m.start("n2", "b:1", &fakeHandler{confirm: func(context.Context, *peerv1.ConfirmRequest) (*peerv1.ConfirmResponse, error) {
 		if !open.Load() {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_WRONG_TARGET, "not open")
+			return nil, refusal.Errorf(typesv1.Reason_REASON_WRONG_TARGET, "not open")
 		}
 		return &peerv1.ConfirmResponse{}, nil
 	}}, nil)

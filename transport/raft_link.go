@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/wire/codec"
 	"github.com/spexio/spex/internal/wire/frames"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -107,7 +107,7 @@ func (n *PeerNet) link(to string, purpose linkPurpose) (*peerLink, error) {
 	}
 	if !n.spawn(l.run) {
 		l.cancel()
-		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "node %s is stopping", n.cfg.NodeID)
+		return nil, refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "node %s is stopping", n.cfg.NodeID)
 	}
 	c.links[purpose] = l
 	return l, nil
@@ -225,7 +225,7 @@ func (l *peerLink) call(done <-chan struct{}, req *peerv1.LinkCall, timeout time
 	l.free = append(l.free, c)
 	l.mu.Unlock()
 	if d := answer.GetError(); d != nil {
-		return nil, fsm.ErrorFromDetail(d)
+		return nil, refusal.FromDetail(d)
 	}
 	return answer.LinkAnswer, answer.err
 }

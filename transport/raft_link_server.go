@@ -12,11 +12,11 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/workers"
 	"github.com/spexio/spex/internal/wire/codec"
 	"github.com/spexio/spex/internal/wire/frames"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -102,7 +102,7 @@ func (l *linkServer) receive() error {
 }
 
 func linkRefusal(format string, args ...any) error {
-	return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, format, args...)
+	return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, format, args...)
 }
 
 // answerQuickly answers a heartbeat if that certainly takes no time: Raft's main loop may be busy, and

@@ -3,8 +3,8 @@ package transport
 import (
 	"sync/atomic"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -37,7 +37,7 @@ func (r *logRoom) take(req *peerv1.AppendEntriesRequest, spare func() uint64) (r
 	release = func() { r.taken.Add(-appendCopies * size) }
 	if need, has := uint64(r.taken.Add(appendCopies*size)), spare(); need > has {
 		release()
-		return nil, fsm.Errorf(typesv1.Reason_REASON_DISK_SPACE, "it needs %s of disk space for the entries that it lacks, and has %s above --space-stop: make room, or restart it with a lower limit",
+		return nil, refusal.Errorf(typesv1.Reason_REASON_DISK_SPACE, "it needs %s of disk space for the entries that it lacks, and has %s above --space-stop: make room, or restart it with a lower limit",
 			wording.Bytes(need), wording.Bytes(has))
 	}
 	return release, nil

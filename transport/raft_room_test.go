@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -30,7 +30,7 @@ func TestAFollowerTakesNoBacklogThatWouldFillItsDisk(t *testing.T) {
 	}
 	refused := func(what string, sent <-chan error) {
 		t.Helper()
-		if err := <-sent; fsm.ReasonOf(err) != typesv1.Reason_REASON_DISK_SPACE {
+		if err := <-sent; refusal.ReasonOf(err) != typesv1.Reason_REASON_DISK_SPACE {
 			t.Fatalf("%s: %v", what, err)
 		}
 	}

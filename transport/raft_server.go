@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/failpoint"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
@@ -43,7 +43,7 @@ func (s *raftServer) Heartbeat(ctx context.Context, req *peerv1.AppendEntriesReq
 func (s *raftServer) deliverHeartbeat(ctx context.Context, group uint32, command *raft.AppendEntriesRequest) (any, error) {
 	// The handler of heartbeats runs concurrently with Raft's main loop, which is safe only for heartbeats.
 	if !isHeartbeat(command) {
-		return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "a heartbeat must not carry entries or an index")
+		return nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "a heartbeat must not carry entries or an index")
 	}
 	t, err := s.net.groupTransport(group)
 	if err != nil {
@@ -147,7 +147,7 @@ func (s *raftServer) InstallSnapshot(stream grpc.ClientStreamingServer[peerv1.In
 }
 
 func (s *raftServer) stopping() error {
-	return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "node %s is stopping", s.net.cfg.NodeID)
+	return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "node %s is stopping", s.net.cfg.NodeID)
 }
 
 // deliverSnapshot does the same as deliver, but bounds how long Raft may take to begin: Raft's main

@@ -14,7 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -71,13 +71,13 @@ func TestAsyncDirOutlivesOutages(t *testing.T) {
 		{name: "short", outage: time.Minute},
 		{name: "short, and the program starts again", outage: time.Minute, restarts: 2},
 		{name: "short, answers are lost", outage: time.Minute, restarts: 1, deaf: true},
-		{name: "longer than request ids are remembered", outage: fsm.DedupeWindow + time.Hour, restarts: 1},
-		{name: "longer, answers are lost, without a restart", outage: fsm.DedupeWindow + time.Hour, deaf: true},
-		{name: "longer, and somebody else steps too", outage: fsm.DedupeWindow + time.Hour, restarts: 1, deaf: true, other: true},
-		{name: "longer, and the steps are chained", outage: fsm.DedupeWindow + time.Hour, restarts: 1, deaf: true, chained: true},
+		{name: "longer than request ids are remembered", outage: settings.DedupeWindow + time.Hour, restarts: 1},
+		{name: "longer, answers are lost, without a restart", outage: settings.DedupeWindow + time.Hour, deaf: true},
+		{name: "longer, and somebody else steps too", outage: settings.DedupeWindow + time.Hour, restarts: 1, deaf: true, other: true},
+		{name: "longer, and the steps are chained", outage: settings.DedupeWindow + time.Hour, restarts: 1, deaf: true, chained: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if tt.outage > fsm.DedupeWindow && !tt.other {
+			if tt.outage > settings.DedupeWindow && !tt.other {
 				long.OnlyOnce(t) // the retries of a day take seconds
 			}
 			dir := t.TempDir()
@@ -137,7 +137,7 @@ func TestAsyncDirOutlivesOutages(t *testing.T) {
 				}
 				time.Sleep(tt.outage - time.Since(begun))
 				if tt.other {
-					for range fsm.MinRemembered + 1 { // so many that the engine forgets the earlier request ids
+					for range settings.MinRemembered + 1 { // so many that the engine forgets the earlier request ids
 						time.Sleep(time.Millisecond)
 						must(e.Transition(ctx, &spexv1.TransitionRequest{Id: "i0", Action: "a", ToState: "s", RequestId: uuid.Must(uuid.NewV7()).String()}))(t)
 					}

@@ -7,7 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -29,7 +31,7 @@ type job struct {
 }
 
 type answer struct {
-	result fsm.Result
+	result machine.Result
 	err    error
 }
 
@@ -98,12 +100,12 @@ func (e *engine) commit(group []*job) {
 // before that may lose the entry. This does no harm: no caller waits for such an entry, and
 // the engine repeats the work after the crash. An entry for the shard needs sync, since a
 // checkpoint may have it at any moment.
-func (e *engine) apply(to target, sync bool, cmds ...*statev1.Command) ([]fsm.Result, error) {
+func (e *engine) apply(to target, sync bool, cmds ...*statev1.Command) ([]machine.Result, error) {
 	if e.failed != nil {
 		return nil, e.failed
 	}
 	e.awaitRoom(e.stop)
-	entry, err := proto.Marshal(&statev1.Entry{FeatureLevel: fsm.FeatureLevel, TimeUnixNano: e.opts.Now().UnixNano(), Commands: cmds})
+	entry, err := proto.Marshal(&statev1.Entry{FeatureLevel: feature.Newest, TimeUnixNano: e.opts.Now().UnixNano(), Commands: cmds})
 	if err != nil {
 		return nil, err
 	}
@@ -130,14 +132,14 @@ func (e *engine) apply(to target, sync bool, cmds ...*statev1.Command) ([]fsm.Re
 // fail makes the engine refuse every later command.
 func (e *engine) fail(err error) error {
 	e.opts.Logger.Error("the in-process manager has failed: close it and open it again", "error", err)
-	e.failed = &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: err.Error() + ": close the manager and open it again"}
+	e.failed = &refusal.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: err.Error() + ": close the manager and open it again"}
 	close(e.broken)
 	return e.failed
 }
 
 // machine returns the state machine of a target.
 func (e *engine) machine(to target) interface {
-	Apply(index uint64, data []byte) ([]fsm.Result, error)
+	Apply(index uint64, data []byte) ([]machine.Result, error)
 } {
 	switch {
 	case to == toCatalog:
@@ -149,29 +151,29 @@ func (e *engine) machine(to target) interface {
 }
 
 // submit hands a job to the loop and waits for its answer.
-func (e *engine) submit(ctx context.Context, j *job) (fsm.Result, error) {
+func (e *engine) submit(ctx context.Context, j *job) (machine.Result, error) {
 	if err := ctx.Err(); err != nil {
-		return fsm.Result{}, client.GivenUp(err, true)
+		return machine.Result{}, client.GivenUp(err, true)
 	}
 	j.reply = make(chan answer, 1)
 	select {
 	case e.jobs <- j:
 	case <-ctx.Done():
-		return fsm.Result{}, client.GivenUp(ctx.Err(), true)
+		return machine.Result{}, client.GivenUp(ctx.Err(), true)
 	case <-e.stop:
-		return fsm.Result{}, errClosed
+		return machine.Result{}, errClosed
 	}
 	select {
 	case a := <-j.reply:
 		return a.result, a.err
 	case <-ctx.Done():
-		return fsm.Result{}, client.GivenUp(ctx.Err(), false) // the loop is storing the command
+		return machine.Result{}, client.GivenUp(ctx.Err(), false) // the loop is storing the command
 	case <-e.stopped:
 		select {
 		case a := <-j.reply:
 			return a.result, a.err
 		default:
-			return fsm.Result{}, errClosed
+			return machine.Result{}, errClosed
 		}
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"sync"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/diskstate"
@@ -14,6 +17,7 @@ import (
 	"github.com/spexio/spex/internal/node/timers"
 	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/ring"
@@ -22,14 +26,14 @@ import (
 // shardID is the id of the only shard.
 const shardID = 1
 
-var errClosed = &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: "the manager is closed", NotApplied: true}
+var errClosed = &refusal.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: "the manager is closed", NotApplied: true}
 
 // engine is a catalog and a shard on one log. Only one goroutine, the loop, changes them;
 // every goroutine may read them.
 type engine struct {
 	opts    Options
 	storage storage
-	catalog *fsm.Catalog
+	catalog *catalog.Catalog
 	shard   *fsm.Shard
 	// state keeps the shard on disk. It is nil without a directory.
 	state *diskstate.Machine
@@ -73,8 +77,8 @@ type engine struct {
 	mu sync.Mutex // guards the fields below
 	// judging has the steps whose verdicts are being computed. turns bounds how many
 	// judgements against one specification run concurrently.
-	judging map[fsm.StepRef]bool
-	turns   map[fsm.SpecKey]chan struct{}
+	judging map[machine.StepRef]bool
+	turns   map[machine.SpecKey]chan struct{}
 	// jointly is set while deviations are judged together. jointlyMore is set if more may
 	// have arrived in the meantime.
 	jointly, jointlyMore bool
@@ -83,10 +87,10 @@ type engine struct {
 
 func newEngine(ctx context.Context, opts Options, st storage) (*engine, error) {
 	e := &engine{
-		opts: opts, storage: st, catalog: fsm.NewCatalog(), state: st.state(),
+		opts: opts, storage: st, catalog: catalog.New(), state: st.state(),
 		jobs: make(chan *job), stop: make(chan struct{}), stopped: make(chan struct{}), broken: make(chan struct{}),
 		snapshotting: make(chan struct{}, 1), cache: model.NewCache[api.ModelKey, pendingKey](model.CacheLimits{}),
-		judging: map[fsm.StepRef]bool{}, turns: map[fsm.SpecKey]chan struct{}{},
+		judging: map[machine.StepRef]bool{}, turns: map[machine.SpecKey]chan struct{}{},
 	}
 	if e.state != nil {
 		e.shard = e.state.Shard()
@@ -132,9 +136,9 @@ func (e *engine) restore(to target, r io.Reader) error {
 // process has left unfinished.
 func (e *engine) prepareMachines() error {
 	if e.catalog.Cluster().ID == "" {
-		node := &statev1.Node{Id: "local", Name: "local", FeatureLevel: fsm.FeatureLevel}
+		node := &statev1.Node{Id: "local", Name: "local", FeatureLevel: feature.Newest}
 		_, err := e.applyOne(toCatalog, &statev1.Command{Kind: &statev1.Command_FormCluster{FormCluster: &statev1.FormCluster{
-			ClusterId: "local", ClusterName: "local", Shards: 1, Replicas: 1, FeatureLevel: fsm.FeatureLevel, Nodes: []*statev1.Node{node},
+			ClusterId: "local", ClusterName: "local", Shards: 1, Replicas: 1, FeatureLevel: feature.Newest, Nodes: []*statev1.Node{node},
 			Placements: []*statev1.ShardPlacement{{Shard: shardID, Replicas: []string{"local"}, Formed: true}},
 			Slots:      []*statev1.SlotRange{{First: 0, Last: ring.Slots - 1, Shard: shardID}},
 		}}})
@@ -142,7 +146,7 @@ func (e *engine) prepareMachines() error {
 			return err
 		}
 	}
-	if e.catalog.Cluster().FeatureLevel < fsm.FeatureLevel { // the directory is from an earlier release
+	if e.catalog.Cluster().FeatureLevel < feature.Newest { // the directory is from an earlier release
 		if err := e.raiseFeatureLevel(); err != nil {
 			return err
 		}
@@ -161,10 +165,10 @@ func (e *engine) prepareMachines() error {
 // raiseFeatureLevel raises a directory of an earlier release to the feature level of this
 // build.
 func (e *engine) raiseFeatureLevel() error {
-	node := &statev1.Node{Id: "local", Name: "local", FeatureLevel: fsm.FeatureLevel}
+	node := &statev1.Node{Id: "local", Name: "local", FeatureLevel: feature.Newest}
 	for _, cmd := range []*statev1.Command{
 		{Kind: &statev1.Command_RegisterNode{RegisterNode: &statev1.RegisterNode{Node: node}}},
-		{Kind: &statev1.Command_RaiseFeatureLevel{RaiseFeatureLevel: &statev1.RaiseFeatureLevel{Level: fsm.FeatureLevel}}},
+		{Kind: &statev1.Command_RaiseFeatureLevel{RaiseFeatureLevel: &statev1.RaiseFeatureLevel{Level: feature.Newest}}},
 	} {
 		if _, err := e.applyOne(toCatalog, cmd); err != nil {
 			return err
@@ -190,9 +194,9 @@ func (e *engine) applyOne(to target, cmd *statev1.Command) (any, error) {
 }
 
 // applyToCatalog is applyOne for the catalog.
-func (e *engine) applyToCatalog(_ context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
+func (e *engine) applyToCatalog(_ context.Context, cmd *statev1.Command) (*catalog.Result, error) {
 	value, err := e.applyOne(toCatalog, cmd)
-	res, _ := value.(*fsm.CatalogResult)
+	res, _ := value.(*catalog.Result)
 	return res, err
 }
 
@@ -208,7 +212,7 @@ func (e *engine) applyEach(to target, cmds []*statev1.Command) error {
 
 // settle does the work that follows from stored commands: judgements, changes of the
 // model, timers and snapshots. Only the loop calls it.
-func (e *engine) settle(results []fsm.Result) {
+func (e *engine) settle(results []machine.Result) {
 	for _, r := range results {
 		switch v := r.Value.(type) {
 		case *fsm.StepResult:

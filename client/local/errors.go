@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -20,7 +20,7 @@ func clientError(err error) error {
 		return client.ErrClosed
 	}
 	if e == nil {
-		e = &fsm.Error{Reason: typesv1.Reason_REASON_INTERNAL, Message: err.Error()}
+		e = &refusal.Error{Reason: typesv1.Reason_REASON_INTERNAL, Message: err.Error()}
 	}
 	d := e.Detail()
 	d.Shard = 0 // callers must not depend on the id of the only shard

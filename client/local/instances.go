@@ -5,9 +5,11 @@ import (
 	"errors"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/accounts"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/query"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -18,7 +20,7 @@ func (e *engine) InitInstance(ctx context.Context, req *spexv1.InitInstanceReque
 	if err := api.CheckInit(req, nil); err != nil {
 		return nil, e.refuse(ctx, accounts.AsStep(req), err)
 	}
-	return e.beginInstance(ctx, fsm.SpecKey{Namespace: req.Namespace, Name: req.Spec, Version: req.SpecVersion}, func(version uint64, refused string) *statev1.Command {
+	return e.beginInstance(ctx, machine.SpecKey{Namespace: req.Namespace, Name: req.Spec, Version: req.SpecVersion}, func(version uint64, refused string) *statev1.Command {
 		return api.InitCommand(req, version, refused)
 	})
 }
@@ -28,7 +30,7 @@ func (e *engine) MockInstance(ctx context.Context, req *spexv1.MockInstanceReque
 	if err := api.CheckMock(req, nil); err != nil {
 		return nil, clientError(err)
 	}
-	return e.beginInstance(ctx, fsm.SpecKey{Namespace: req.Namespace, Name: req.Spec, Version: req.SpecVersion}, func(version uint64, refused string) *statev1.Command {
+	return e.beginInstance(ctx, machine.SpecKey{Namespace: req.Namespace, Name: req.Spec, Version: req.SpecVersion}, func(version uint64, refused string) *statev1.Command {
 		return api.MockCommand(req, version, refused)
 	})
 }
@@ -37,12 +39,12 @@ func (e *engine) MockInstance(ctx context.Context, req *spexv1.MockInstanceReque
 // specification that the caller asks for; 0 means the newest. If necessary, it first
 // installs the version on the shard. The newest version may have been retired while the
 // command waited for its turn: then beginInstance tries once more.
-func (e *engine) beginInstance(ctx context.Context, asked fsm.SpecKey, command func(version uint64, refused string) *statev1.Command) (*spexv1.StepResponse, error) {
+func (e *engine) beginInstance(ctx context.Context, asked machine.SpecKey, command func(version uint64, refused string) *statev1.Command) (*spexv1.StepResponse, error) {
 	for again := false; ; again = true {
 		key, refused := asked, ""
 		key.Version, refused = e.catalog.VersionForNew(asked.Namespace, asked.Name, asked.Version)
 		value, err := e.write(ctx, command(key.Version, refused))
-		if fsm.ReasonOf(err) == typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED {
+		if refusal.ReasonOf(err) == typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED {
 			if err = e.alone(ctx, func() error { return e.install(key) }); err == nil {
 				value, err = e.write(ctx, command(key.Version, refused))
 			}
@@ -50,7 +52,7 @@ func (e *engine) beginInstance(ctx context.Context, asked fsm.SpecKey, command f
 		if err == nil {
 			return e.respond(ctx, value.(*fsm.StepResult))
 		}
-		behind := asked.Version == 0 && refused == "" && fsm.ReasonOf(err) == typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND
+		behind := asked.Version == 0 && refused == "" && refusal.ReasonOf(err) == typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND
 		if again || !behind {
 			return nil, clientError(err)
 		}
@@ -63,7 +65,7 @@ func (e *engine) Transition(ctx context.Context, req *spexv1.TransitionRequest) 
 		return nil, e.refuse(ctx, req, err)
 	}
 	if req.Spec != "" {
-		return e.beginInstance(ctx, fsm.SpecKey{Namespace: req.Namespace, Name: req.Spec, Version: req.SpecVersion}, func(version uint64, refused string) *statev1.Command {
+		return e.beginInstance(ctx, machine.SpecKey{Namespace: req.Namespace, Name: req.Spec, Version: req.SpecVersion}, func(version uint64, refused string) *statev1.Command {
 			cmd := api.StepCommand(req, nil)
 			o := cmd.GetStep().GetObservation()
 			o.SpecVersion, o.Refused = version, refused
@@ -79,7 +81,7 @@ func (e *engine) Transition(ctx context.Context, req *spexv1.TransitionRequest) 
 
 // refuse counts a malformed request, marks its instance, and returns its error.
 func (e *engine) refuse(ctx context.Context, req *spexv1.TransitionRequest, why error) error {
-	r := accounts.Refusal{Namespace: req.Namespace, Spec: req.Spec, Instance: req.Id, Reason: fsm.ReasonOf(why)}
+	r := accounts.Refusal{Namespace: req.Namespace, Spec: req.Spec, Instance: req.Id, Reason: refusal.ReasonOf(why)}
 	if counts := r.Counts(ctx, e.catalog); len(counts) > 0 {
 		// If the count cannot be stored, the next valid request says why.
 		_, _ = e.write(ctx, &statev1.Command{Kind: &statev1.Command_CountRecords{CountRecords: &statev1.CountRecords{Counts: counts}}})
@@ -128,7 +130,7 @@ func (e *engine) read(minIndex uint64) (*spexv1.ReadInfo, error) {
 	}
 	info := &spexv1.ReadInfo{Shard: shardID, Index: e.shard.Applied()}
 	if minIndex > info.Index {
-		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the log has not reached min_index %d: its newest index is %d", minIndex, info.Index)
+		return nil, refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the log has not reached min_index %d: its newest index is %d", minIndex, info.Index)
 	}
 	return info, nil
 }

@@ -6,7 +6,8 @@ import (
 	"runtime/debug"
 	"slices"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/models"
@@ -39,7 +40,7 @@ func (e *engine) judgeTogether() {
 	})
 }
 
-func (e *engine) hasJointTask(m fsm.ModelStatus) bool {
+func (e *engine) hasJointTask(m catalog.ModelStatus) bool {
 	_, ok := e.catalog.JointTask(m.Key, 1)
 	return ok
 }
@@ -65,7 +66,7 @@ func (e *engine) judgeAllTogether() {
 
 // judgeNext judges the next deviations from one model, and reports whether there may be
 // more of them. A specification that makes the checker panic must not take down the process.
-func (e *engine) judgeNext(m fsm.ModelStatus) (more bool, err error) {
+func (e *engine) judgeNext(m catalog.ModelStatus) (more bool, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("judging the deviations from version %d of %q together caused a panic: %v\n%s", m.Key.Version, m.Key.Name, p, debug.Stack())
@@ -73,8 +74,8 @@ func (e *engine) judgeNext(m fsm.ModelStatus) (more bool, err error) {
 	}()
 	joint := models.Joint{
 		Catalog: e.catalog,
-		Checker: func(v fsm.SpecView) (*model.Checker, error) { return api.Checker(e.cache, e.catalog, v) },
-		Compute: func(_ context.Context, _ any, _ fsm.SpecKey, f func()) error {
+		Checker: func(v catalog.SpecView) (*model.Checker, error) { return api.Checker(e.cache, e.catalog, v) },
+		Compute: func(_ context.Context, _ any, _ machine.SpecKey, f func()) error {
 			f() // nothing waits for this goroutine
 			return nil
 		},

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -52,8 +52,8 @@ func TestOneModelThatCannotBeJudged(t *testing.T) {
 	e.mu.Lock()
 	e.jointly = true // nothing is judged together yet
 	e.mu.Unlock()
-	key := func(name string) fsm.SpecKey {
-		return fsm.SpecKey{Namespace: "default", Name: name, Version: 1}
+	key := func(name string) machine.SpecKey {
+		return machine.SpecKey{Namespace: "default", Name: name, Version: 1}
 	}
 	for _, name := range []string{"a", "b", "c"} {
 		must(m.ApplySpecification(ctx, point(name)))(t)

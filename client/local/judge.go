@@ -6,6 +6,7 @@ import (
 	"runtime/debug"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 )
@@ -22,7 +23,7 @@ type pendingKey struct {
 
 // judgeRest starts to judge the steps that awaited a verdict when the last process ended.
 func (e *engine) judgeRest() {
-	var after fsm.StepRef
+	var after machine.StepRef
 	for {
 		cases := e.shard.Cases(after, 256)
 		if len(cases) == 0 {
@@ -37,7 +38,7 @@ func (e *engine) judgeRest() {
 
 // judgeSoon starts to compute the verdict of a step, unless a computation for it is
 // running.
-func (e *engine) judgeSoon(ref fsm.StepRef) {
+func (e *engine) judgeSoon(ref machine.StepRef) {
 	before := ref
 	before.Seq--
 	cases := e.shard.Cases(before, 1)

@@ -7,9 +7,10 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -48,7 +49,7 @@ func (e *engine) ListModels(ctx context.Context, req *spexv1.ListModelsRequest) 
 
 // computeWithin runs f, which compares a model with its specification, on its own goroutine. It returns nil if f has
 // ended within the budget of the judge. Only then may the caller read what f writes.
-func (e *engine) computeWithin(ctx context.Context, about fsm.SpecKey, f func()) error {
+func (e *engine) computeWithin(ctx context.Context, about machine.SpecKey, f func()) error {
 	done := make(chan error, 1)
 	e.mu.Lock()
 	if e.closed {
@@ -60,7 +61,7 @@ func (e *engine) computeWithin(ctx context.Context, about fsm.SpecKey, f func())
 		defer func() {
 			if p := recover(); p != nil {
 				e.opts.Logger.Error("comparing a model with its specification caused a panic; the comparison has no result", "spec", about.Name, "panic", p, "stack", string(debug.Stack()))
-				err = fsm.Errorf(typesv1.Reason_REASON_INTERNAL, "the comparison of the model of %q with its specification failed: see the log of the manager", about.Name)
+				err = refusal.Errorf(typesv1.Reason_REASON_INTERNAL, "the comparison of the model of %q with its specification failed: see the log of the manager", about.Name)
 			}
 			done <- err
 		}()
@@ -87,7 +88,7 @@ func (e *engine) ReadModel(ctx context.Context, req *spexv1.GetModelRequest) (*s
 	return clientResult(e.service.ReadModel(ctx, req))
 }
 
-func (e *engine) counts(key fsm.SpecKey, series bool) api.Counts {
+func (e *engine) counts(key machine.SpecKey, series bool) api.Counts {
 	counts := api.Counts{}
 	key.Version = e.catalog.FirstVersion(key)
 	counts.Add(e.shard.Tallies(key, series, e.opts.Now()))

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/models"
+	"github.com/spexio/spex/internal/storage/settings"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -35,8 +35,8 @@ type Retention struct {
 	SpecVersions uint64
 }
 
-func (r Retention) settings() fsm.Settings {
-	return fsm.Settings{ReportRetention: r.Reports, RequestWindow: r.RequestWindow, Tombstones: r.Tombstones, SpecVersions: r.SpecVersions}
+func (r Retention) settings() settings.Settings {
+	return settings.Settings{ReportRetention: r.Reports, RequestWindow: r.RequestWindow, Tombstones: r.Tombstones, SpecVersions: r.SpecVersions}
 }
 
 func (r Retention) check() error {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/node/api"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -22,7 +22,7 @@ func (e *engine) AcceptDeviations(ctx context.Context, req *spexv1.AcceptDeviati
 
 // compareAccepted compares the model with its specification twice: without the transitions
 // of list, and with them.
-func (e *engine) compareAccepted(ctx context.Context, v fsm.SpecView, list []*typesv1.Transition) (before, after *api.Comparison, err error) {
+func (e *engine) compareAccepted(ctx context.Context, v catalog.SpecView, list []*typesv1.Transition) (before, after *api.Comparison, err error) {
 	checker, err := api.Checker(e.cache, e.catalog, v)
 	if err != nil {
 		return nil, nil, err

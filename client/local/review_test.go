@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -32,7 +32,7 @@ func TestComparisonFails(t *testing.T) {
 	must(m.ApplySpecification(ctx, point("order")))(t)
 	known := []*typesv1.Transition{{Action: "__initialisation__", To: "s"}, {From: "s", Action: "a", To: "s"}}
 	must(m.ImportModel(ctx, "order", false, known))(t)
-	st, _ := e.catalog.Model(fsm.SpecKey{Namespace: "default", Name: "order", Version: 1})
+	st, _ := e.catalog.Model(machine.SpecKey{Namespace: "default", Name: "order", Version: 1})
 	e.cache = model.NewCache[api.ModelKey, pendingKey](model.CacheLimits{})
 	e.cache.Keep(api.ModelKey{Spec: st.Key, Version: st.Version}, &model.Checker{}) // panics
 	accept := client.Acceptance{Review: client.Review{Spec: "order", Transitions: known, Owner: "o", Reason: "r"}}

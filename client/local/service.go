@@ -7,7 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/node/models"
@@ -29,7 +30,7 @@ func (e *engine) newService() *models.Service {
 		AwaitSpread: func(context.Context, uint64) {}, // there is no other node
 		SealTimeout: func(context.Context) time.Duration { return time.Hour },
 		// Only a failure of the engine keeps a model from learning again, and the caller must know of that.
-		StillSealing: func(_ fsm.SpecKey, _, failure error) error { return failure },
+		StillSealing: func(_ machine.SpecKey, _, failure error) error { return failure },
 		Gather:       e.gather, Deviations: e.ListDeviations,
 		DeviatingSteps: func(_ context.Context, namespace, spec string) ([]*peerv1.DeviatingSteps, bool) {
 			return models.DeviatingSteps(e.shard, namespace, spec), true
@@ -41,16 +42,16 @@ func (e *engine) newService() *models.Service {
 }
 
 // findSpec finds a version of a specification; 0 means the newest.
-func (e *engine) findSpec(_ context.Context, namespace, name string, version uint64) (fsm.SpecView, error) {
+func (e *engine) findSpec(_ context.Context, namespace, name string, version uint64) (catalog.SpecView, error) {
 	v, ok := e.catalog.Spec(namespace, name, version)
 	if !ok {
-		return v, fsm.NoSpec(namespace, name, version)
+		return v, catalog.NoSpec(namespace, name, version)
 	}
 	return v, nil
 }
 
 // propose applies a command to the catalog, and passes the change on to the shard. Only the loop calls it.
-func (e *engine) propose(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
+func (e *engine) propose(ctx context.Context, cmd *statev1.Command) (*catalog.Result, error) {
 	if change := cmd.GetChangeModelMode(); change != nil {
 		change.IfModeRevision = 0 // nothing else changes a mode meanwhile, so the log needs no condition
 	}
@@ -62,8 +63,8 @@ func (e *engine) propose(ctx context.Context, cmd *statev1.Command) (*fsm.Catalo
 }
 
 // upload is propose for a command whose payload may be too large for one entry of the log.
-func (e *engine) upload(ctx context.Context, content proto.Message, command func(*statev1.Payload) *statev1.Command) (*fsm.CatalogResult, error) {
-	payload, chunks, err := fsm.NewPayload(content)
+func (e *engine) upload(ctx context.Context, content proto.Message, command func(*statev1.Payload) *statev1.Command) (*catalog.Result, error) {
+	payload, chunks, err := machine.NewPayload(content)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +82,7 @@ func (e *engine) upload(ctx context.Context, content proto.Message, command func
 
 // gather returns how often the transitions of a specification happened, if key names one. The catalog already has what
 // the shard has learned; see settle.
-func (e *engine) gather(ctx context.Context, key fsm.SpecKey, series bool) (api.Counts, []*spexv1.ShardFailure, error) {
+func (e *engine) gather(ctx context.Context, key machine.SpecKey, series bool) (api.Counts, []*spexv1.ShardFailure, error) {
 	if err := e.checkOpen(); err != nil || key.Name == "" {
 		return nil, nil, err
 	}
@@ -94,7 +95,7 @@ func (e *engine) gather(ctx context.Context, key fsm.SpecKey, series bool) (api.
 
 // equivalent reports whether a model is equivalent to its specification, and nil if that is not known within the budget
 // of the judge.
-func (e *engine) equivalent(ctx context.Context, v fsm.SpecView) *bool {
+func (e *engine) equivalent(ctx context.Context, v catalog.SpecView) *bool {
 	var equivalent *bool
 	if e.computeWithin(ctx, v.Key, func() {
 		if c, err := api.Checker(e.cache, e.catalog, v); err == nil {
@@ -122,8 +123,8 @@ func (e *engine) deviations() deviations.Service {
 			}
 			return deviations.Probes{Shards: []*peerv1.ProbeResponse{resp}}
 		},
-		Propose: func(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
-			results := make(chan *fsm.CatalogResult, 1) // the loop may go on after ctx has ended
+		Propose: func(ctx context.Context, cmd *statev1.Command) (*catalog.Result, error) {
+			results := make(chan *catalog.Result, 1) // the loop may go on after ctx has ended
 			if err := e.service.Alone(ctx, func() error {
 				res, err := e.applyToCatalog(ctx, cmd)
 				results <- res

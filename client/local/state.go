@@ -8,9 +8,9 @@ import (
 	"log/slog"
 	"path/filepath"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -90,5 +90,5 @@ func (e *engine) checkReads(err error) error {
 	if errors.Is(e.state.Err(), diskstate.ErrDamaged) {
 		remedy = ": restore the directory from a copy"
 	}
-	return clientError(&fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: e.state.Err().Error() + remedy})
+	return clientError(&refusal.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: e.state.Err().Error() + remedy})
 }

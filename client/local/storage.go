@@ -17,7 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	"github.com/spexio/spex/internal/sys/filesys"
@@ -46,7 +46,7 @@ type storage interface {
 	// snapshot stores a view of the catalog and a checkpoint of the shard, which replace the
 	// log up to index. The shard's last entry up to there has the index applied. It may run
 	// concurrently with append.
-	snapshot(index uint64, catalog fsm.Snapshot, applied uint64) error
+	snapshot(index uint64, catalog machine.Snapshot, applied uint64) error
 	// state returns the shard on disk, at its last checkpoint, or nil if there is no disk.
 	state() *diskstate.Machine
 	// identity returns the identity of the stored state, which never changes.
@@ -70,10 +70,10 @@ func (memory) append(uint64, target, []byte, bool) error { return nil }
 func (memory) load(func(target, io.Reader) error, func(uint64, target, []byte) error) (uint64, error) {
 	return 0, nil
 }
-func (memory) snapshot(uint64, fsm.Snapshot, uint64) error { return nil }
-func (memory) state() *diskstate.Machine                   { return nil }
-func (memory) identity() (identity, error)                 { return newIdentity(), nil }
-func (memory) close() error                                { return nil }
+func (memory) snapshot(uint64, machine.Snapshot, uint64) error { return nil }
+func (memory) state() *diskstate.Machine                       { return nil }
+func (memory) identity() (identity, error)                     { return newIdentity(), nil }
+func (memory) close() error                                    { return nil }
 
 // The first byte of a key states what the value is. 'v' is the format. 'i' is the
 // identity, which a directory of an earlier build gets when it is opened. 'l', with an
@@ -319,7 +319,7 @@ func (w *snapshotWriter) store(chunk []byte) error {
 	return w.d.db.Set(snapshotKey(w.index, w.to, w.next-1), chunk, pebble.NoSync)
 }
 
-func (d *disk) snapshot(index uint64, catalog fsm.Snapshot, applied uint64) (err error) {
+func (d *disk) snapshot(index uint64, catalog machine.Snapshot, applied uint64) (err error) {
 	defer d.recover(&err)
 	if err := d.shard.Checkpoint(context.Background()); err != nil {
 		return err

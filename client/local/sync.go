@@ -4,7 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/models"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -58,13 +59,13 @@ func (e *engine) sync() error {
 }
 
 // install installs a version of a specification with its model on the shard.
-func (e *engine) install(key fsm.SpecKey) error {
+func (e *engine) install(key machine.SpecKey) error {
 	if st, ok := e.shard.Spec(key); ok && st.Installed {
 		return nil
 	}
 	view, ok := e.catalog.Spec(key.Namespace, key.Name, key.Version)
 	if !ok {
-		return fsm.NoSpec(key.Namespace, key.Name, key.Version)
+		return catalog.NoSpec(key.Namespace, key.Name, key.Version)
 	}
 	if err := e.follower.Install(context.Background(), view); err != nil {
 		return err

@@ -8,8 +8,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/verdict/reports"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -31,7 +32,7 @@ func (e *engine) Watch(ctx context.Context, req *spexv1.WatchRequest, send func(
 	if err != nil {
 		return clientError(err)
 	}
-	filter := fsm.ReportFilter{Namespace: req.GetNamespace(), Specs: req.GetSpecs(), Kinds: req.GetKinds()}
+	filter := reports.Filter{Namespace: req.GetNamespace(), Specs: req.GetSpecs(), Kinds: req.GetKinds()}
 	beat := req.GetHeartbeat().AsDuration()
 	timer := time.NewTimer(beat)
 	defer timer.Stop()
@@ -49,7 +50,7 @@ func (e *engine) Watch(ctx context.Context, req *spexv1.WatchRequest, send func(
 
 // nextReports waits for reports or for the heartbeat. It returns a response with the
 // reports, if any, and the position up to which it has read.
-func (e *engine) nextReports(ctx context.Context, at position, filter fsm.ReportFilter, beat <-chan time.Time) (*spexv1.WatchResponse, position, error) {
+func (e *engine) nextReports(ctx context.Context, at position, filter reports.Filter, beat <-chan time.Time) (*spexv1.WatchResponse, position, error) {
 	for {
 		if err := e.checkOpen(); err != nil {
 			return nil, at, clientError(err)
@@ -97,7 +98,7 @@ func (e *engine) watchStart(req *spexv1.WatchRequest) (position, error) {
 	if err == nil && (after[shardID] > last[shardID] || after[0] > last[0]) {
 		// Reports are on disk before a watch sends them, so only an older copy of the
 		// directory has fewer.
-		err = fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
+		err = refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
 			"the cursor is after report %d, but the newest report of this directory is %d: the directory is an older copy; watch without a cursor, from the oldest report or from now on",
 			slices.Max(after[:]), slices.Max(last[:]))
 	}
@@ -106,7 +107,7 @@ func (e *engine) watchStart(req *spexv1.WatchRequest) (position, error) {
 
 // addReports adds a page of reports of the catalog or of the shard to a response, each
 // report with its cursor, and advances the position.
-func (e *engine) addReports(resp *spexv1.WatchResponse, at *position, shard uint32, page fsm.ReportPage) {
+func (e *engine) addReports(resp *spexv1.WatchResponse, at *position, shard uint32, page reports.Page) {
 	for _, g := range page.Gaps {
 		resp.Gaps = append(resp.Gaps, &spexv1.ReportGap{Shard: shard, AfterId: g.After, ThroughId: g.Through, Kinds: g.Kinds})
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/storage/settings"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -262,7 +262,7 @@ func TestWatchTellsWhatWasDropped(t *testing.T) {
 	defer closed(t, m)
 	ctx := testContext(t)
 	err := e.alone(ctx, func() error {
-		_, err := e.applyOne(toShard, &statev1.Command{Kind: &statev1.Command_SetRetention{SetRetention: &statev1.SetRetention{Reports: fsm.MinReportRetention}}})
+		_, err := e.applyOne(toShard, &statev1.Command{Kind: &statev1.Command_SetRetention{SetRetention: &statev1.SetRetention{Reports: settings.MinReportRetention}}})
 		return err
 	})
 	if err != nil {
@@ -271,11 +271,11 @@ func TestWatchTellsWhatWasDropped(t *testing.T) {
 	must(m.ApplySpecification(ctx, point("point")))(t)
 	must(m.Init(ctx, "point", "first"))(t)
 	_, cursor, _ := watched(t, m, client.WatchOptions{Oldest: true}, 1, nil)
-	for i := range fsm.MinReportRetention + 20 {
+	for i := range settings.MinReportRetention + 20 {
 		must(m.Init(ctx, "point", fmt.Sprint("later-", i)))(t)
 	}
 	kinds := []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_INITIALISED}
-	got, _, gaps := watched(t, m, client.WatchOptions{Cursor: cursor, Kinds: kinds}, fsm.MinReportRetention, nil)
+	got, _, gaps := watched(t, m, client.WatchOptions{Cursor: cursor, Kinds: kinds}, settings.MinReportRetention, nil)
 	if got[0] != "22 INITIALISED later-20" || len(gaps) != 1 || len(gaps[0].Gaps) != 1 {
 		t.Fatalf("began with %q, gaps %v", got[0], gaps)
 	}

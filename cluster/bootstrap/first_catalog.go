@@ -6,7 +6,7 @@ import (
 
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/cluster/internal/plan"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/ring"
 )
@@ -15,12 +15,12 @@ import (
 // the members pledged: the slots, and the first placement of every shard. The placement of a shard
 // does not change until the shard is formed.
 func NewCluster(clusterName string, o Outcome) (*statev1.FormCluster, error) {
-	form := &statev1.FormCluster{ClusterId: o.ClusterID, ClusterName: clusterName, Shards: o.Shards, Replicas: o.Replicas, FeatureLevel: fsm.FeatureLevel}
+	form := &statev1.FormCluster{ClusterId: o.ClusterID, ClusterName: clusterName, Shards: o.Shards, Replicas: o.Replicas, FeatureLevel: feature.Newest}
 	for _, m := range o.Members {
 		form.Nodes = append(form.Nodes, m.Node())
 		form.FeatureLevel = min(form.FeatureLevel, max(m.FeatureLevel, 1))
 	}
-	if form.FeatureLevel >= fsm.LevelZones {
+	if form.FeatureLevel >= feature.Zones {
 		for i, m := range o.Members {
 			form.Nodes[i].Zone = m.Zone
 		}

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -79,7 +79,7 @@ func settle(t *testing.T, s *server.Server) {
 		if _, err := s.Node().ListModels(ctx, &spexv1.ListModelsRequest{}); err != nil {
 			t.Fatal(err)
 		}
-		if !slices.ContainsFunc(s.Node().Models(), func(m fsm.ModelStatus) bool { return awaitsJointJudgement(ctx, t, s, m) }) {
+		if !slices.ContainsFunc(s.Node().Models(), func(m catalog.ModelStatus) bool { return awaitsJointJudgement(ctx, t, s, m) }) {
 			return
 		}
 		select {
@@ -90,7 +90,7 @@ func settle(t *testing.T, s *server.Server) {
 	}
 }
 
-func awaitsJointJudgement(ctx context.Context, t *testing.T, s *server.Server, m fsm.ModelStatus) bool {
+func awaitsJointJudgement(ctx context.Context, t *testing.T, s *server.Server, m catalog.ModelStatus) bool {
 	t.Helper()
 	if m.Mode != typesv1.ModelMode_MODEL_MODE_SEALED {
 		return false

@@ -3,7 +3,6 @@ package catalog
 import (
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/callers"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/feature"
@@ -41,15 +40,15 @@ func (c *Catalog) applyPutToken(p *statev1.PutToken, principal string) machine.R
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the token has no id")
 	}
 	switch c.holders.Compare(t) {
-	case callers.Same:
+	case sameHolder:
 		return c.success(0, false)
-	case callers.Other:
+	case otherHolder:
 		return machine.Refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED,
 			"there is another token with the id %s: create the token again, to get another id", t.GetId())
 	}
 	if c.holders.Full(t.GetId(), c.machine.Now) {
 		return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,
-			"the cluster has %d tokens, which is the limit: revoke tokens that nobody uses", callers.MaxTokens)
+			"the cluster has %d tokens, which is the limit: revoke tokens that nobody uses", MaxTokens)
 	}
 	t.CreatedAt, t.CreatedBy = c.machine.Now, principal
 	c.holders.Set(t)
@@ -69,7 +68,7 @@ func (c *Catalog) applyRevokeToken(r *statev1.RevokeToken) machine.Result {
 
 // Changes lists up to limit records of the audit log for which the function wanted returns true, the newest first. The result more is set
 // if further records match.
-func (c *Catalog) Changes(limit int, wanted func(*callers.Change) bool) (list []callers.Change, more bool) {
+func (c *Catalog) Changes(limit int, wanted func(*Change) bool) (list []Change, more bool) {
 	c.machine.Mu.RLock()
 	log := c.changes
 	c.machine.Mu.RUnlock()
@@ -79,12 +78,12 @@ func (c *Catalog) Changes(limit int, wanted func(*callers.Change) bool) (list []
 // recordChange adds a record to the audit log if a user has changed something with the applied command cmd, and puts that record into the
 // command's result res. Commands that a node sends by itself get no record.
 func (c *Catalog) recordChange(cmd *statev1.Command, res machine.Result) {
-	done, ok := res.Value.(*CatalogResult)
+	done, ok := res.Value.(*Result)
 	if !ok || !done.Changed || c.machine.Level < feature.Callers {
 		return
 	}
 	node, _ := c.nodes.Get(&statev1.Node{Id: cmd.GetSetNodeState().GetNode()})
-	if change, ok := callers.Describe(cmd, callers.Done{Version: done.Version, Added: done.Added, Removed: done.Removed, NodeName: node.GetName()}); ok {
+	if change, ok := describeChange(cmd, changeDone{Version: done.Version, Added: done.Added, Removed: done.Removed, NodeName: node.GetName()}); ok {
 		change.Time = time.Unix(0, c.machine.Now)
 		c.changes.Add(change)
 		done.Change = &change

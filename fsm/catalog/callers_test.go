@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/callers"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/auth"
@@ -18,7 +17,7 @@ import (
 
 func TestTokens(t *testing.T) {
 	l, c := newFormed(t, 1)
-	changed := func(cmd *statev1.Command) bool { return l.Do(cmd).(*CatalogResult).Changed }
+	changed := func(cmd *statev1.Command) bool { return l.Do(cmd).(*Result).Changed }
 	if !changed(machinetest.PutToken("a", "deploy", base.Add(time.Hour), "owner:shop")) || changed(machinetest.PutToken("a", "deploy", base.Add(time.Hour), "owner:shop")) {
 		t.Error("a repetition must change nothing, and the first must not be one")
 	}
@@ -62,7 +61,7 @@ func TestTokens(t *testing.T) {
 func TestTokensAreBounded(t *testing.T) {
 	l, c := newFormed(t, 1)
 	var cmds []*statev1.Command
-	for i := range callers.MaxTokens {
+	for i := range MaxTokens {
 		expires := time.Time{}
 		if i == 0 {
 			expires = base.Add(time.Minute)
@@ -73,7 +72,7 @@ func TestTokensAreBounded(t *testing.T) {
 	l.Refused(typesv1.Reason_REASON_LIMIT_EXCEEDED, machinetest.PutToken("more", "x", time.Time{}, "reader:*"))
 	l.Now = base.Add(time.Minute)
 	l.Do(machinetest.PutToken("more", "x", time.Time{}, "reader:*"))
-	if _, ok := c.Holder("t0"); ok || len(c.Holders()) != callers.MaxTokens {
+	if _, ok := c.Holder("t0"); ok || len(c.Holders()) != MaxTokens {
 		t.Errorf("%d tokens", len(c.Holders()))
 	}
 }
@@ -100,7 +99,7 @@ func TestChangesAreRecorded(t *testing.T) {
 		{machinetest.RevokeToken("a"), "token revoked /a "},
 		{&statev1.Command{Kind: &statev1.Command_DeleteSpecification{DeleteSpecification: &statev1.DeleteSpecification{Namespace: "default", Name: "order"}}}, "specification deleted default/order version 1"},
 	} {
-		res := l.Do(by("token:ann", tt.cmd)).(*CatalogResult)
+		res := l.Do(by("token:ann", tt.cmd)).(*Result)
 		got := ""
 		if ch := res.Change; ch != nil {
 			got = ch.Action + " " + ch.Namespace + "/" + ch.Subject + " " + ch.Detail
@@ -112,27 +111,27 @@ func TestChangesAreRecorded(t *testing.T) {
 			t.Errorf("got the record %q, want %q", got, tt.want)
 		}
 	}
-	before, _ := c.Changes(100, func(*callers.Change) bool { return true })
+	before, _ := c.Changes(100, func(*Change) bool { return true })
 	l.Do(by("spex/retire", machinetest.SettingsCommand(&statev1.ChangeSettings{Tombstones: ptr(uint64(3000))})))
 	l.Do(by("", machinetest.SettingsCommand(&statev1.ChangeSettings{Tombstones: ptr(uint64(4000))})))
-	if after, more := c.Changes(100, func(*callers.Change) bool { return true }); more || !reflect.DeepEqual(before, after) || len(after) != 8 {
+	if after, more := c.Changes(100, func(*Change) bool { return true }); more || !reflect.DeepEqual(before, after) || len(after) != 8 {
 		t.Errorf("%d records, then %d: what nodes do by themselves is no change of a caller", len(before), len(after))
 	}
-	if list, more := c.Changes(1, func(ch *callers.Change) bool { return ch.Subject == "order" }); !more || len(list) != 1 || list[0].Action != "specification deleted" {
+	if list, more := c.Changes(1, func(ch *Change) bool { return ch.Subject == "order" }); !more || len(list) != 1 || list[0].Action != "specification deleted" {
 		t.Errorf("the newest first: %+v", list)
 	}
 	restored := New()
 	if err := restored.Restore(bytes.NewReader(machinetest.Dump(t, c))); err != nil {
 		t.Fatal(err)
 	}
-	if got, _ := restored.Changes(100, func(*callers.Change) bool { return true }); !reflect.DeepEqual(got, before) {
+	if got, _ := restored.Changes(100, func(*Change) bool { return true }); !reflect.DeepEqual(got, before) {
 		t.Errorf("after a restore: %+v", got)
 	}
 }
 
 func TestChangesAreBounded(t *testing.T) {
 	l, c := newFormed(t, 1)
-	for range callers.MaxChanges/100 + 1 {
+	for range MaxChanges/100 + 1 {
 		var cmds []*statev1.Command
 		for i := range 100 {
 			cmd := machinetest.SettingsCommand(&statev1.ChangeSettings{Tombstones: ptr(uint64(settings.MinTombstones + i))})
@@ -141,12 +140,12 @@ func TestChangesAreBounded(t *testing.T) {
 		}
 		l.Entry(cmds...)
 	}
-	if list, more := c.Changes(2*callers.MaxChanges, func(*callers.Change) bool { return true }); len(list) != callers.MaxChanges || more {
+	if list, more := c.Changes(2*MaxChanges, func(*Change) bool { return true }); len(list) != MaxChanges || more {
 		t.Errorf("%d records are kept", len(list))
 	}
-	for id, name := range map[string]string{"even": strings.Repeat("é", callers.MaxDetail), "odd": "x" + strings.Repeat("é", callers.MaxDetail)} {
-		d := l.Do(machinetest.PutToken(id, name, time.Time{}, "admin")).(*CatalogResult).Change.Detail
-		if len(d) > callers.MaxDetail || len(d) < callers.MaxDetail-1 || strings.ToValidUTF8(d, "") != d {
+	for id, name := range map[string]string{"even": strings.Repeat("é", maxChangeDetail), "odd": "x" + strings.Repeat("é", maxChangeDetail)} {
+		d := l.Do(machinetest.PutToken(id, name, time.Time{}, "admin")).(*Result).Change.Detail
+		if len(d) > maxChangeDetail || len(d) < maxChangeDetail-1 || strings.ToValidUTF8(d, "") != d {
 			t.Errorf("a detail of %d bytes: %q", len(d), d)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/callers"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/notes"
@@ -55,10 +54,10 @@ type Catalog struct {
 	models sorted.Tree[*specVersionModel]
 	// holders has the tokens and certificates with which callers authenticate to the cluster, by id. holdersChanged is the index of the
 	// last log entry that changed one of them, and tells caches when to read them again. That index is not part of the replicated state.
-	holders        callers.Holders
+	holders        tokenHolders
 	holdersChanged uint64
 	// changes is the audit log: the records of who changed what, the oldest first.
-	changes callers.Log
+	changes auditLog
 	// notes has what the background tasks of the catalog's leader save, by name, so that the next leader can go on. The task that sends
 	// notifications is one of them.
 	notes notes.Notes
@@ -81,7 +80,7 @@ func New() *Catalog {
 		nodes:   machine.NewTree(func(a, b *statev1.Node) bool { return a.GetId() < b.GetId() }),
 		specs:   machine.NewTree(func(a, b *specVersion) bool { return a.key.Compare(b.key) < 0 }),
 		models:  machine.NewTree(func(a, b *specVersionModel) bool { return a.key.Compare(b.key) < 0 }),
-		holders: callers.NewHolders(),
+		holders: newTokenHolders(),
 		reports: reports.New(),
 
 		decisions: newDecisions(), watermarks: newWatermarks(), memos: newSourceMemos(),
@@ -95,8 +94,8 @@ func (c *Catalog) Apply(index uint64, data []byte) ([]machine.Result, error) {
 	return c.machine.ApplyEntry(index, data, catalogCommandHandler{c})
 }
 
-// CatalogResult describes the effect of a command that the catalog has accepted. Catalog.Apply returns one for each such command.
-type CatalogResult struct {
+// Result describes the effect of a command that the catalog has accepted. Catalog.Apply returns one for each such command.
+type Result struct {
 	// Index is the index of the log entry that carried the command.
 	Index uint64
 	// Version is a number whose meaning depends on the command:
@@ -118,13 +117,13 @@ type CatalogResult struct {
 	// version again, and no new one is made.
 	Restored bool
 	// Change is the record that the command added to the audit log, or nil if it added none.
-	Change *callers.Change
+	Change *Change
 }
 
 // success returns the result of an accepted command. changed says whether the command changed the catalog. version is the number that the
 // command answers with, such as the version of a specification, or 0 if it has none.
 func (c *Catalog) success(version uint64, changed bool) machine.Result {
-	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: version, Changed: changed}}
+	return machine.Result{Value: &Result{Index: c.machine.Index, Version: version, Changed: changed}}
 }
 
 // catalogCommandHandler is the adapter through which machine.EntryLoop applies commands to a catalog. It keeps the methods that the loop

@@ -25,7 +25,7 @@ func TestCatalogErasesAfterAllShards(t *testing.T) {
 		{Seen: &statev1.Seen{LastInstance: "other", Finding: "for the customer zelda"}},
 	}})}}}
 	l.Do(note)
-	number := l.Do(machinetest.EraseCommand(0, "zelda")).(*CatalogResult).Version
+	number := l.Do(machinetest.EraseCommand(0, "zelda")).(*Result).Version
 	confirm := func(shard uint32) *statev1.Command {
 		return &statev1.Command{Kind: &statev1.Command_ReportShard{ReportShard: &statev1.ReportShard{Shard: shard, Erasure: number}}}
 	}
@@ -66,7 +66,7 @@ func TestErasureEmptiesTheFindingsOfNotifications(t *testing.T) {
 		erasure *statev1.Command
 		left    int
 	}{{machinetest.EraseCommand(0, "nobody"), 2}, {machinetest.EraseEndedCommand(0, "default"), 0}} {
-		number := l.Do(c.erasure).(*CatalogResult).Version
+		number := l.Do(c.erasure).(*Result).Version
 		l.ContinueIn(New())
 		l.Do(&statev1.Command{Kind: &statev1.Command_ReportShard{ReportShard: &statev1.ReportShard{Shard: 1, Erasure: number}}})
 		if l.Mentions("secret") != c.left || l.Mentions("public") != 4 || l.Mentions("o-1") != 6 {

@@ -42,7 +42,7 @@ func newFormed(t testing.TB, shards uint32) (*log, *Catalog) {
 
 // describe returns everything in a result as text.
 func describe(r machine.Result) string {
-	if v, ok := r.Value.(*CatalogResult); ok && r.Err == nil {
+	if v, ok := r.Value.(*Result); ok && r.Err == nil {
 		return fmt.Sprintf("version %d, changed=%t, added %d, index %d", v.Version, v.Changed, v.Added, v.Index)
 	}
 	return machinetest.Describe(r)

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/fsm/internal/versioned"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
@@ -33,7 +32,7 @@ type jointJudgementProgress struct {
 	judgedThrough uint64
 	// pending has the deviations that were found harmless so far: taken together, they do not violate the specification. It has at most
 	// machine.MaxPending. pendingVersion counts the additions to it, so that a judgement against an older set is recognised as outdated.
-	pending        versioned.Set
+	pending        machine.VersionedSet
 	pendingVersion uint64
 }
 
@@ -43,7 +42,7 @@ func (m *specVersionModel) currentJoint() jointJudgementProgress {
 	if m.joint.modelVersion == m.version && !m.joint.pending.IsZero() {
 		return m.joint
 	}
-	return jointJudgementProgress{modelVersion: m.version, pending: versioned.NewSet()}
+	return jointJudgementProgress{modelVersion: m.version, pending: machine.NewVersionedSet()}
 }
 
 // JointTask is a batch of work for the catalog's leader: the next deviations from one model, each of which it must judge together with the

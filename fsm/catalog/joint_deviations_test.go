@@ -33,7 +33,7 @@ func TestTheCatalogReportsJointDeviations(t *testing.T) {
 			if tr == harmful {
 				j.Verdict, j.Joint, j.With, j.Explanation = not, true, []*typesv1.Transition{machine.TransitionProto(harmless)}, "together"
 			}
-			if r := l.Do(machinetest.JudgeCommand(orderKey, tr, j)).(*CatalogResult); !r.Changed {
+			if r := l.Do(machinetest.JudgeCommand(orderKey, tr, j)).(*Result); !r.Changed {
 				t.Fatalf("the judgement of %v with version %d was not taken", tr, version)
 			}
 		}

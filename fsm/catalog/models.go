@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/versioned"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
@@ -33,7 +32,7 @@ type specVersionModel struct {
 	mode         typesv1.ModelMode
 	modeRevision uint64
 	// content has the transitions of the model. version counts the changes to them, and is not the version of the specification.
-	content versioned.Set
+	content machine.VersionedSet
 	version uint64
 	// deviations has the transitions that shards have reported as deviating, up to machine.MaxDeviations. A transition leaves this set when
 	// it is added to the model.
@@ -73,7 +72,7 @@ type specVersionModel struct {
 // newVersionModel returns an empty model for a version of a specification. It has no mode until the caller sets one.
 func newVersionModel(key machine.SpecKey) *specVersionModel {
 	return &specVersionModel{
-		key: key, content: versioned.NewSet(),
+		key: key, content: machine.NewVersionedSet(),
 		deviations: machine.NewTree(func(a, b *machine.DeviationStats) bool { return model.Compare(a.T, b.T) < 0 }),
 		reviews:    machine.NewTree(func(a, b *transitionReview) bool { return model.Compare(a.transition, b.transition) < 0 }),
 		arrivals:   newArrivals(),
@@ -223,7 +222,7 @@ func (c *Catalog) applyImportModel(cmd *statev1.ImportModel, principal string) m
 	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALING {
 		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "the model of %q is being sealed: wait until the seal has ended", cmd.GetSpec())
 	}
-	novel := versioned.NewSet()
+	novel := machine.NewVersionedSet()
 	for _, t := range content.GetTransitions() {
 		if _, ok := m.content.Get(machine.TransitionOf(t)); !ok {
 			novel.Add(machine.TransitionOf(t), m.version+1)
@@ -270,7 +269,7 @@ func (c *Catalog) applyImportModel(cmd *statev1.ImportModel, principal string) m
 			Owner: content.GetOwner(), Reason: content.GetReason(), Transitions: content.GetForbidden()[:min(len(content.GetForbidden()), MaxReviewed)],
 		})
 	}
-	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.version, Changed: changed, Added: added, Removed: len(others)}}
+	return machine.Result{Value: &Result{Index: c.machine.Index, Version: m.version, Changed: changed, Added: added, Removed: len(others)}}
 }
 
 // latestModel returns the model of the version that new instances get, or an error if the specification does not exist or is deleted.
@@ -455,7 +454,7 @@ func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) machi
 		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED, Principal: principal, Removed: uint32(removed),
 		Owner: content.GetOwner(), Reason: content.GetReason(), Transitions: content.GetForbidden()[:min(len(content.GetForbidden()), MaxReviewed)],
 	})
-	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.modeRevision, Changed: true, Removed: removed}}
+	return machine.Result{Value: &Result{Index: c.machine.Index, Version: m.modeRevision, Changed: true, Removed: removed}}
 }
 
 // acceptForbidden records a person's acceptance of each transition that an import or a seal keeps in the model although the specification

@@ -37,17 +37,17 @@ func TestTheCatalogRetiresOldVersions(t *testing.T) {
 	if got := c.Retirable(10); !slices.Equal(got, want) || len(c.Retirable(1)) != 1 {
 		t.Fatalf("%v can be retired, want %v", got, want)
 	}
-	if r := l.Do(machinetest.RetireCommand(machinetest.OrderVersion(3))).(*CatalogResult); r.Changed {
+	if r := l.Do(machinetest.RetireCommand(machinetest.OrderVersion(3))).(*Result); r.Changed {
 		t.Error("a version that is to be kept is being retired")
 	}
 	// A version that is being sealed must wait.
 	l.Do(machinetest.ChangeModeCommand(machinetest.OrderVersion(2), sealing, time.Minute, 0))
-	if r := l.Do(machinetest.RetireCommand(machinetest.OrderVersion(2))).(*CatalogResult); r.Changed || len(c.Retirable(10)) != 1 {
+	if r := l.Do(machinetest.RetireCommand(machinetest.OrderVersion(2))).(*Result); r.Changed || len(c.Retirable(10)) != 1 {
 		t.Error("a version that is being sealed is being retired")
 	}
 	l.Do(machinetest.DroppedCommand(1, machinetest.OrderVersion(1))) // nobody asked for it
 	l.Do(machinetest.RetireCommand(machinetest.OrderVersion(1)))
-	if r := l.Do(machinetest.RetireCommand(machinetest.OrderVersion(1))).(*CatalogResult); r.Changed {
+	if r := l.Do(machinetest.RetireCommand(machinetest.OrderVersion(1))).(*Result); r.Changed {
 		t.Error("it began twice")
 	}
 	l.Do(machinetest.DroppedCommand(2, machinetest.OrderVersion(1), machinetest.OrderVersion(2)))
@@ -67,7 +67,7 @@ func TestTheCatalogRetiresOldVersions(t *testing.T) {
 	if _, ok := c.Model(machinetest.OrderVersion(1)); ok {
 		t.Error("its model is still there")
 	}
-	if r := l.Do(machinetest.RetireCommand(machinetest.OrderVersion(1))).(*CatalogResult); r.Changed {
+	if r := l.Do(machinetest.RetireCommand(machinetest.OrderVersion(1))).(*Result); r.Changed {
 		t.Error("a removed version was retired again")
 	}
 	// Numbers are not assigned again.
@@ -130,7 +130,7 @@ func (w *forgetful) apply(namespace string, definition int) uint64 {
 	def.HistoryLimit = uint32(definition)
 	return w.Do(&statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: &statev1.IntroduceSpecification{
 		Namespace: namespace, Name: "order", Payload: machinetest.Inline(w, &statev1.Introduction{Specification: def}),
-	}}}).(*CatalogResult).Version
+	}}}).(*Result).Version
 }
 
 func (w *forgetful) delete(namespace string) {

@@ -107,7 +107,7 @@ func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) mac
 		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_ACCEPTED, Added: uint32(len(novel)), Principal: principal,
 		Owner: a.GetOwner(), Reason: a.GetReason(), ExpiresAt: a.GetExpiresAt(), Transitions: transitionProtos(changed),
 	})
-	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.version, Changed: true, Added: len(novel)}}
+	return machine.Result{Value: &Result{Index: c.machine.Index, Version: m.version, Changed: true, Added: len(novel)}}
 }
 
 // applyReject records that a person rejects transitions as wrong. It refuses a transition that the model has. The catalog need not have a

@@ -17,10 +17,10 @@ func TestSettingsOfTheCatalog(t *testing.T) {
 		t.Errorf("a new cluster has the settings %+v", got)
 	}
 	number, hour, zero := uint64(500), int64(time.Hour), uint64(0)
-	if r := l.Do(machinetest.SettingsCommand(&statev1.ChangeSettings{ReportRetention: &number, RequestWindowNanos: &hour})).(*CatalogResult); !r.Changed {
+	if r := l.Do(machinetest.SettingsCommand(&statev1.ChangeSettings{ReportRetention: &number, RequestWindowNanos: &hour})).(*Result); !r.Changed {
 		t.Error("nothing changed")
 	}
-	if r := l.Do(machinetest.SettingsCommand(&statev1.ChangeSettings{ReportRetention: &number})).(*CatalogResult); r.Changed {
+	if r := l.Do(machinetest.SettingsCommand(&statev1.ChangeSettings{ReportRetention: &number})).(*Result); r.Changed {
 		t.Error("the same setting is a change")
 	}
 	l.Do(machinetest.SettingsCommand(&statev1.ChangeSettings{ReportRetention: &zero, SpecVersions: &number}))

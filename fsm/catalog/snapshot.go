@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/callers"
-	"github.com/spexio/spex/fsm/internal/versioned"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/storage/snapshot"
@@ -111,7 +109,7 @@ func (c *Catalog) Snapshot() machine.Snapshot {
 		if err := notes.Records(emit); err != nil {
 			return err
 		}
-		return changes.Each(func(c callers.Change) error {
+		return changes.Each(func(c Change) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Change{Change: c.Proto()}})
 		})
 	})
@@ -311,7 +309,7 @@ func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 		l.model.joint = jointJudgementProgress{
 			modelVersion:   m.GetJointModelVersion(),
 			judgedThrough:  m.GetJointThrough(),
-			pending:        versioned.NewSet(),
+			pending:        machine.NewVersionedSet(),
 			pendingVersion: m.GetJointPendingVersion(),
 		}
 		l.catalog.models.Set(l.model)
@@ -339,7 +337,7 @@ func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 	case *statev1.Record_Token:
 		l.catalog.holders.Set(kind.Token)
 	case *statev1.Record_Change:
-		l.catalog.changes.Add(callers.ChangeOf(kind.Change))
+		l.catalog.changes.Add(changeOf(kind.Change))
 	case *statev1.Record_Note:
 		if _, err := l.catalog.notes.Keep(kind.Note); err != nil {
 			return err
@@ -362,7 +360,7 @@ func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 
 // transitionSet returns the set into which a snapshot record with transitions is loaded. Depending on id, that is the transitions or the
 // pending deviations of the model that was read last. ok is false before the first model, and for any other id.
-func (l *snapshotLoader) transitionSet(id statev1.ModelRecord_Set) (set versioned.Set, ok bool) {
+func (l *snapshotLoader) transitionSet(id statev1.ModelRecord_Set) (set machine.VersionedSet, ok bool) {
 	switch {
 	case l.model == nil:
 		return set, false

@@ -34,7 +34,7 @@ func (w *tills) memo(spec, source, key string, revision uint64, content string) 
 	if res.Err != nil {
 		return res.Err.Reason.String()
 	}
-	return fmt.Sprint(res.Value.(*CatalogResult).Changed)
+	return fmt.Sprint(res.Value.(*Result).Changed)
 }
 
 func TestAMemoGivesWayOnlyToALaterOne(t *testing.T) {

@@ -99,7 +99,7 @@ func (c *Catalog) applyIntroduce(cmd *statev1.IntroduceSpecification, principal 
 		again := *v
 		again.introducedIndex, again.appliedAt = next, c.machine.Now
 		c.specs.Set(&again)
-		return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: v.key.Version, Changed: true, Restored: true}}
+		return machine.Result{Value: &Result{Index: c.machine.Index, Version: v.key.Version, Changed: true, Restored: true}}
 	}
 	if c.specs.Len() >= settings.MaxSpecificationVersions {
 		return machine.Result{Err: errCatalogFull()}
@@ -112,7 +112,7 @@ func (c *Catalog) applyIntroduce(cmd *statev1.IntroduceSpecification, principal 
 		c.addModelEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_IMPORTED, Added: uint32(m.content.Len()), Principal: principal})
 	}
 	c.carryOverAcceptances(m, content)
-	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: key.Version, Changed: true, Added: m.content.Len()}}
+	return machine.Result{Value: &Result{Index: c.machine.Index, Version: key.Version, Changed: true, Added: m.content.Len()}}
 }
 
 // checkRollout guards rollouts against concurrent changes. It refuses a new definition of a specification that would begin or end a

@@ -49,8 +49,8 @@ func TestADeletedSpecificationDoesNotComeBack(t *testing.T) {
 			if version, ok := c.SameVersion("default", machinetest.Order()); ok {
 				t.Errorf("version %d is deleted, and would come back", version)
 			}
-			for _, want := range []CatalogResult{{Version: 3, Changed: true}, {Version: 3}} {
-				got := *l.Do(machinetest.IntroduceCommand("order", machinetest.Inline(t, &statev1.Introduction{Specification: machinetest.Order()}))).(*CatalogResult)
+			for _, want := range []Result{{Version: 3, Changed: true}, {Version: 3}} {
+				got := *l.Do(machinetest.IntroduceCommand("order", machinetest.Inline(t, &statev1.Introduction{Specification: machinetest.Order()}))).(*Result)
 				if want.Index = l.Index; got != want {
 					t.Errorf("got %+v, want %+v", got, want)
 				}
@@ -78,7 +78,7 @@ func TestTheFeatureLevelIsRaisedOnceAllNodesKnowIt(t *testing.T) {
 	}
 	l.Do(machinetest.RegisterCommand(now))
 	for _, changed := range []bool{true, false} {
-		if got := l.Do(machinetest.RaiseCommand(2)).(*CatalogResult); got.Changed != changed || c.Cluster().FeatureLevel != 2 {
+		if got := l.Do(machinetest.RaiseCommand(2)).(*Result); got.Changed != changed || c.Cluster().FeatureLevel != 2 {
 			t.Errorf("got %+v at level %d", got, c.Cluster().FeatureLevel)
 		}
 	}

@@ -61,7 +61,7 @@ func TestAcknowledgementsCountTheChild(t *testing.T) {
 	l, c := newSplittable(t)
 	seal := machinetest.ChangeModeCommand(orderKey, sealing, time.Hour, 0)
 	erase := &statev1.Command{Kind: &statev1.Command_Erase{Erase: &statev1.Erasure{Namespace: "default"}}}
-	revision, erasure := l.Do(seal).(*CatalogResult).Version, l.Do(erase).(*CatalogResult).Version
+	revision, erasure := l.Do(seal).(*Result).Version, l.Do(erase).(*Result).Version
 	confirm := func(shard uint32, wantDone bool) {
 		t.Helper()
 		cmd := machinetest.ReportCommand(shard, nil, &statev1.ModelAcknowledgement{Spec: orderKey.Proto(), ModeRevision: revision})

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/spexio/spex/fsm/internal/versioned"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/lts/explain"
@@ -58,19 +57,19 @@ type SpecVersionState struct {
 	ModeRevision uint64
 	// Model is this shard's copy of the model: the transitions that instances are known to take. ModelVersion numbers the catalog's changes
 	// of the model, and says how recent the copy is.
-	Model        versioned.Set
+	Model        machine.VersionedSet
 	ModelVersion uint64
 	// Accepted has the transitions that are in the model because a person has reviewed and accepted them. It is empty below the feature
 	// level feature.Lookup.
-	Accepted versioned.Set
+	Accepted machine.VersionedSet
 	// Cleared has each transition whose deviation an acceptance has removed, with the version of the model at which that last happened. It
 	// outlasts the acceptance. It is empty below the feature level feature.ClearedDeviations.
-	Cleared versioned.Set
+	Cleared machine.VersionedSet
 	// Learned has the transitions that this shard has seen while the model learns, and that the catalog's model does not have yet.
-	Learned versioned.Set
+	Learned machine.VersionedSet
 	// Pending has the transitions that a sealed, learned model lacks, and that were found harmless so far: taken together, they do not
 	// violate the specification. PendingVersion grows when the set changes.
-	Pending        versioned.Set
+	Pending        machine.VersionedSet
 	PendingVersion uint64
 	// Deviations has this shard's counts of each deviating transition, at most machine.MaxDeviations of them.
 	Deviations sorted.Tree[*machine.DeviationStats]
@@ -104,8 +103,8 @@ type SpecVersionState struct {
 func NewSpecVersionState(key machine.SpecKey) *SpecVersionState {
 	return &SpecVersionState{
 		Key: key, Mode: typesv1.ModelMode_MODEL_MODE_UNSPECIFIED,
-		Model: versioned.NewSet(), Accepted: versioned.NewSet(), Learned: versioned.NewSet(), Pending: versioned.NewSet(),
-		Cleared:    versioned.NewSet(),
+		Model: machine.NewVersionedSet(), Accepted: machine.NewVersionedSet(), Learned: machine.NewVersionedSet(), Pending: machine.NewVersionedSet(),
+		Cleared:    machine.NewVersionedSet(),
 		Deviations: machine.NewTree(func(a, b *machine.DeviationStats) bool { return model.Compare(a.T, b.T) < 0 }),
 		Unshared:   map[model.Transition]*machine.DeviationStats{},
 	}
@@ -280,7 +279,7 @@ func (sv *SpecVersionState) continuesFrom(state string) bool {
 
 // hasExitFrom reports whether a set of transitions has one from a state. Actions that keep the state and are no progress, such as a comment
 // on an order, do not count.
-func (sv *SpecVersionState) hasExitFrom(set versioned.Set, state string) bool {
+func (sv *SpecVersionState) hasExitFrom(set machine.VersionedSet, state string) bool {
 	return set.LeavesBut(state, sv.Table().MakesNoProgress)
 }
 

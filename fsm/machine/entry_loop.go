@@ -8,9 +8,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm/internal/decode"
-	"github.com/spexio/spex/fsm/internal/stage"
-	"github.com/spexio/spex/fsm/internal/unknown"
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -33,10 +30,10 @@ type EntryLoop struct {
 	// NewestLedTerm is the newest Raft term whose leader has announced itself in the applied part of the log, with the command Lead.
 	NewestLedTerm uint64
 	// Stage collects the chunks of an upload, such as a big model, that is too large for one log entry, until a command uses it.
-	Stage       stage.Stage
+	Stage       Stage
 	LastErasure ErasureMark
 	// Decoder decodes log entries, and reuses its memory for each. Only the goroutine that applies entries may use it.
-	Decoder decode.Decoder
+	Decoder EntryDecoder
 }
 
 // EntryInfo has the index, time and feature level of the log entry that is being applied or, between entries, of the last one.
@@ -134,7 +131,7 @@ func (l *EntryLoop) Erased() ErasureMark {
 
 // DecodeEntry decodes a log entry, and checks that this build knows every command in it in full, and that the machine of h supports it. The
 // decoder d reuses its memory, so the entry and its messages are valid only until the next call with d.
-func DecodeEntry(d *decode.Decoder, data []byte, h commandHandler) (*statev1.Entry, error) {
+func DecodeEntry(d *EntryDecoder, data []byte, h commandHandler) (*statev1.Entry, error) {
 	if entry := DecodeQuickly(d, data, h); entry != nil {
 		return entry, nil
 	}
@@ -143,7 +140,7 @@ func DecodeEntry(d *decode.Decoder, data []byte, h commandHandler) (*statev1.Ent
 
 // DecodeQuickly decodes a log entry with the hand-written decoder d, which makes little garbage. It returns nil for an entry that is
 // unusual or invalid. The caller must then fall back on the generated protobuf code (DecodeGenerated).
-func DecodeQuickly(d *decode.Decoder, data []byte, h commandHandler) *statev1.Entry {
+func DecodeQuickly(d *EntryDecoder, data []byte, h commandHandler) *statev1.Entry {
 	entry := d.Decode(data)
 	if entry == nil || entry.GetFeatureLevel() > feature.Newest {
 		return nil
@@ -173,7 +170,7 @@ func DecodeGenerated(data []byte, h commandHandler) (*statev1.Entry, error) {
 		if cmd.GetKind() == nil {
 			return nil, fmt.Errorf("command %d is of a kind that this build does not know: upgrade the node", i)
 		}
-		if what := unknown.In(cmd.ProtoReflect()); what != "" {
+		if what := unknownIn(cmd.ProtoReflect()); what != "" {
 			return nil, fmt.Errorf("command %d (%T) has %s that this build does not know: upgrade the node", i, cmd.GetKind(), what)
 		}
 		if !belongsToMachine(cmd, h) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/spexio/spex/fsm/internal/versioned"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -52,7 +51,7 @@ const ItemsPerRecord = 128
 
 // WriteTransitionRecords writes a set of transitions to a machine's snapshot: it passes them to the function emit, in records of up to
 // ItemsPerRecord each. id says what the set is to its model, such as the model's own transitions or its pending deviations.
-func WriteTransitionRecords(set versioned.Set, id statev1.ModelRecord_Set, emit func(*statev1.Record) error) error {
+func WriteTransitionRecords(set VersionedSet, id statev1.ModelRecord_Set, emit func(*statev1.Record) error) error {
 	record := &statev1.ModelRecord{Set: id}
 	flush := func() error {
 		if len(record.Transitions) == 0 {

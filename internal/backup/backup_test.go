@@ -14,7 +14,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -41,7 +43,7 @@ func take(t testing.TB, c *machines, dir Dir) *Manifest {
 
 // workload does random things to a cluster, and returns the names of its instances.
 func workload(t *rapid.T, c *machines) []string {
-	specs := []fsm.SpecKey{c.introduce("learns", false), c.introduce("sealed", true)}
+	specs := []machine.SpecKey{c.introduce("learns", false), c.introduce("sealed", true)}
 	var names []string
 	for i := range rapid.IntRange(1, 12).Draw(t, "instances") {
 		id := fmt.Sprint("i", i)
@@ -53,7 +55,7 @@ func workload(t *rapid.T, c *machines) []string {
 		request := fmt.Sprint("r", n)
 		switch rapid.IntRange(0, 12).Draw(t, "what") {
 		case 0:
-			c.on(id, fsm.SpecKey{}, &statev1.Command{Kind: &statev1.Command_DeleteInstance{DeleteInstance: &statev1.DeleteInstance{Key: keyOf(id), RequestId: request}}})
+			c.on(id, machine.SpecKey{}, &statev1.Command{Kind: &statev1.Command_DeleteInstance{DeleteInstance: &statev1.DeleteInstance{Key: keyOf(id), RequestId: request}}})
 		case 1:
 			c.begin(specs[n%2], id, request)
 		case 2: // a step whose cause has not arrived
@@ -112,9 +114,9 @@ func TestRestoreBringsEverythingBack(t *testing.T) {
 		}
 		// A repeated request gets its first answer, and a new instance a much higher incarnation.
 		for _, id := range names {
-			before := old.begin(fsm.SpecKey{Namespace: "default", Name: "learns", Version: 1}, id, "init-"+id)
-			after := next.begin(fsm.SpecKey{Namespace: "default", Name: "learns", Version: 1}, id, "init-"+id)
-			if fsm.ReasonOf(asError(before)) != fsm.ReasonOf(asError(after)) {
+			before := old.begin(machine.SpecKey{Namespace: "default", Name: "learns", Version: 1}, id, "init-"+id)
+			after := next.begin(machine.SpecKey{Namespace: "default", Name: "learns", Version: 1}, id, "init-"+id)
+			if refusal.ReasonOf(asError(before)) != refusal.ReasonOf(asError(after)) {
 				r.Fatalf("%s began with %v before, and %v after the restore", id, before.Err, after.Err)
 			}
 			if a, ok := after.Value.(*fsm.StepResult); ok {
@@ -287,8 +289,8 @@ func TestOnlyAFreshCluster(t *testing.T) {
 	if _, err := Restore(t.Context(), next, dir, m.Name, RestoreOptions{Progress: silent}); !errors.Is(err, errBroken) {
 		t.Fatal(err)
 	}
-	spec := fsm.SpecKey{Namespace: "default", Name: "order", Version: 1}
-	if res := next.begin(spec, "new", "r"); fsm.ReasonOf(asError(res)) != typesv1.Reason_REASON_UNAVAILABLE {
+	spec := machine.SpecKey{Namespace: "default", Name: "order", Version: 1}
+	if res := next.begin(spec, "new", "r"); refusal.ReasonOf(asError(res)) != typesv1.Reason_REASON_UNAVAILABLE {
 		t.Errorf("a program during the restore: %+v", res)
 	}
 	next.failAfter = 0

@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/shardparts"
 	"github.com/spexio/spex/internal/sys/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -45,7 +45,7 @@ func (r *restorer) readBack(ctx context.Context, slots *cover, shard uint32) (ta
 	count := writer(func(part []byte) (int, error) { r.progress(len(part)); return len(part), nil })
 	for attempt := 1; ; attempt++ {
 		var seen tally
-		var has fsm.Slots
+		var has machine.Slots
 		follows := r.revision // unless a header names another one
 		err := read(ctx, r.cluster, shard, count, func(in io.Reader) (err error) {
 			has, err = slots.scan(in, shard, visitor{one: seen.addUnmarked, other: func(rec *statev1.Record) error {

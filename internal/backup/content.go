@@ -11,11 +11,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/shardparts"
 	"github.com/spexio/spex/internal/report/settle"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/debt"
@@ -31,11 +32,11 @@ import (
 type content struct {
 	// restore has the place of the backup in time.
 	restore  *statev1.Restore
-	versions map[fsm.SpecKey]*version
+	versions map[machine.SpecKey]*version
 	tallies  map[specName]*statev1.TallyRecord
 	tokens   []*statev1.Record
 	// predateOrder has the versions that a shard has marked so, even one that knew only their mode.
-	predateOrder map[fsm.SpecKey]bool
+	predateOrder map[machine.SpecKey]bool
 	// ledger adds up those of the shards, and decisions has the states of deviations, and the watermarks and memos of sources.
 	ledger    ledger.Ledger
 	decisions []*statev1.Record
@@ -61,9 +62,9 @@ type content struct {
 
 func newContent() *content {
 	return &content{
-		restore: &statev1.Restore{}, versions: map[fsm.SpecKey]*version{}, tallies: map[specName]*statev1.TallyRecord{},
+		restore: &statev1.Restore{}, versions: map[machine.SpecKey]*version{}, tallies: map[specName]*statev1.TallyRecord{},
 		sources: map[sourceName]*statev1.SourceRecord{}, erased: map[uint64]int64{}, ledger: ledger.New(), oldLedger: ledger.New(), impact: impact.NewCounters(),
-		predateOrder: map[fsm.SpecKey]bool{},
+		predateOrder: map[machine.SpecKey]bool{},
 	}
 }
 
@@ -93,7 +94,7 @@ func (c *content) mark(r *statev1.SourceRecord) {
 
 // version is a version of a specification, as the catalog and the shards of the backup have it.
 type version struct {
-	key fsm.SpecKey
+	key machine.SpecKey
 	// lost is set for a version that only shards have.
 	lost bool
 	// predatesOrder is set if a shard says so, or if the restore skips the level feature.Order.
@@ -125,7 +126,7 @@ type version struct {
 }
 
 func (c *content) version(key *statev1.SpecKey) *version {
-	k := fsm.SpecKeyOf(key)
+	k := machine.SpecKeyOf(key)
 	v := c.versions[k]
 	if v == nil {
 		v = &version{key: k, deviations: map[model.Transition]*statev1.DeviationRecord{}}
@@ -205,7 +206,7 @@ func (c *content) seen(h *statev1.ShardHeader) {
 	r.ForgottenThrough = max(r.ForgottenThrough, h.GetForgottenThrough())
 	r.SetBackFrom = max(r.SetBackFrom, h.GetRestore().GetSetBackFrom())
 	if h.GetFeatureLevel() < feature.ResetTime { // the shard has not noted which requests it forgot
-		window := cmp.Or(h.GetRequestWindowNanos(), int64(fsm.DedupeWindow))
+		window := cmp.Or(h.GetRequestWindowNanos(), int64(settings.DedupeWindow))
 		r.ForgottenThrough = max(r.ForgottenThrough, h.GetTimeUnixNano()-window)
 	}
 	last := h.GetRestore().GetIncarnationsFrom() + h.GetAppliedIndex()
@@ -233,7 +234,7 @@ func (b *shardReader) read(rec *statev1.Record) error {
 	case *statev1.Record_Spec:
 		b.current, b.newest = nil, false
 		if kind.Spec.GetPredatesOrder() {
-			b.predateOrder[fsm.SpecKeyOf(kind.Spec.GetSpec())] = true
+			b.predateOrder[machine.SpecKeyOf(kind.Spec.GetSpec())] = true
 		}
 		if kind.Spec.GetSpecification() == nil {
 			return nil // a note that the version was dropped, or its mode alone
@@ -414,7 +415,7 @@ func (c *content) complete(v *version) {
 }
 
 // deleted reports whether the specification of a version was deleted.
-func (c *content) deleted(key fsm.SpecKey) bool {
+func (c *content) deleted(key machine.SpecKey) bool {
 	for _, rec := range c.decisions {
 		note := rec.GetDecision()
 		if note.GetNamespace() == key.Namespace && note.GetSpec() == key.Name && note.GetLastVersion() >= key.Version {

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -76,7 +78,7 @@ func TestLearnedTransitionsAreNotLost(t *testing.T) {
 
 // TestAwaitedVerdictIsJudgedAgain restores a step without a verdict.
 func TestAwaitedVerdictIsJudgedAgain(t *testing.T) {
-	old := machinesOfLevel(t, 2, start, fsm.LevelLookup-1) // the last level at which such a step awaits a verdict
+	old := machinesOfLevel(t, 2, start, feature.Lookup-1) // the last level at which such a step awaits a verdict
 	spec := old.introduce("order", true)
 	old.begin(spec, "i", "init")
 	old.step("i", "jump", "z", "r1")
@@ -84,7 +86,7 @@ func TestAwaitedVerdictIsJudgedAgain(t *testing.T) {
 	next := newMachines(t, 3, start)
 	mustRestore(t, next, dir, take(t, old, dir), RestoreOptions{})
 	shard := next.shards[next.slots.ShardOf("default", "i")-1]
-	cases := shard.Cases(fsm.StepRef{}, 10)
+	cases := shard.Cases(machine.StepRef{}, 10)
 	if len(cases) != 1 || cases[0].Transition != (model.Transition{From: "a", Action: "jump", To: "z"}) {
 		t.Fatalf("to be judged are %+v", cases)
 	}
@@ -222,7 +224,7 @@ func TestVeryLongHistoriesLoseTheirOldestSteps(t *testing.T) {
 }
 
 func TestAnOlderClusterTakesNoNewerBackup(t *testing.T) {
-	dir, older := Dir(t.TempDir()), machinesOfLevel(t, 1, start, fsm.FeatureLevel-1)
+	dir, older := Dir(t.TempDir()), machinesOfLevel(t, 1, start, feature.Newest-1)
 	_, err := Restore(t.Context(), older, dir, take(t, newMachines(t, 1, start), dir).Name, RestoreOptions{Progress: silent})
 	if err == nil || !strings.Contains(err.Error(), "upgrade all nodes") || older.catalog.Restored() != nil {
 		t.Errorf("got %v, and the restore %v", err, older.catalog.Restored())
@@ -246,7 +248,7 @@ func TestMemosOfSourcesAreRestored(t *testing.T) {
 func TestAVersionThatOnlyAShardHasStaysDeleted(t *testing.T) {
 	note := &statev1.Decision{Namespace: "default", Spec: "order", LastVersion: 2}
 	c := &content{decisions: []*statev1.Record{{Kind: &statev1.Record_Decision{Decision: note}}}}
-	for key, want := range map[fsm.SpecKey]bool{
+	for key, want := range map[machine.SpecKey]bool{
 		{Namespace: "default", Name: "order", Version: 2}: true,
 		{Namespace: "default", Name: "order", Version: 3}: false,
 		{Namespace: "other", Name: "order", Version: 1}:   false,

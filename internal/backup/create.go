@@ -11,7 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/shardparts"
 	"github.com/spexio/spex/internal/sys/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -73,7 +74,7 @@ func CreateWith(ctx context.Context, c Cluster, s Store, opts CreateOptions) (_ 
 	}
 	if len(m.Missing) > 0 {
 		m.Format = formatPartial
-	} else if m.FeatureLevel < fsm.LevelSplit {
+	} else if m.FeatureLevel < feature.Split {
 		m.Format = formatNumbered
 		for i := range m.Files {
 			m.Files[i].Slots = nil
@@ -185,10 +186,10 @@ func (b *creator) copyAll(ctx context.Context) error {
 
 // leaveOut notes that the backup lacks the shard which begins at a slot, and returns its slots. The catalog has to say in its place
 // where it ends, and which shards were split off it.
-func (b *creator) leaveOut(ctx context.Context, shard, first uint32) (fsm.Slots, error) {
+func (b *creator) leaveOut(ctx context.Context, shard, first uint32) (machine.Slots, error) {
 	h, err := catalogHeader(ctx, b.cluster)
 	if err != nil {
-		return fsm.Slots{}, err
+		return machine.Slots{}, err
 	}
 	lacks := Missing{Shard: shard, Slots: Slots{First: first}}
 	for _, r := range h.GetSlots() {
@@ -202,7 +203,7 @@ func (b *creator) leaveOut(ctx context.Context, shard, first uint32) (fsm.Slots,
 }
 
 // copy adds the state of a shard, or of the catalog, to the backup, and returns its slots.
-func (b *creator) copy(ctx context.Context, shard uint32) (fsm.Slots, error) {
+func (b *creator) copy(ctx context.Context, shard uint32) (machine.Slots, error) {
 	for attempt := 1; ; attempt++ {
 		slots, err := b.copyOnce(ctx, shard)
 		switch {
@@ -217,7 +218,7 @@ func (b *creator) copy(ctx context.Context, shard uint32) (fsm.Slots, error) {
 }
 
 // copyOnce changes the manifest only if it succeeds.
-func (b *creator) copyOnce(ctx context.Context, shard uint32) (slots fsm.Slots, err error) {
+func (b *creator) copyOnce(ctx context.Context, shard uint32) (slots machine.Slots, err error) {
 	m, f, sum := b.manifest, File{Name: fileName(shard), Shard: shard}, sha256.New()
 	var seen tally
 	var restores []uint64

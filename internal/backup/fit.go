@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
@@ -29,7 +29,7 @@ type resource struct {
 func resourcesAt(level uint32) []resource {
 	// A store is more compact than a backup, by how much depends on the data. Compactions need room too.
 	disk := resource{"disk space", func(n *spexv1.NodeStatus) usage { return n.GetSpace() }, 20, 200, 5, 2 << 30}
-	if level >= fsm.LevelDisk {
+	if level >= feature.Disk {
 		return []resource{disk}
 	}
 	// Earlier releases keep their instances in memory, and two snapshots on the disk.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -26,7 +26,7 @@ func (s sized) Status(ctx context.Context, hash bool) (*spexv1.GetStatusResponse
 }
 
 func TestRestoreSaysFirstWhatDoesNotFit(t *testing.T) {
-	old, dir := machinesOfLevel(t, 3, start, fsm.LevelDisk-1), Dir(t.TempDir())
+	old, dir := machinesOfLevel(t, 3, start, feature.Disk-1), Dir(t.TempDir())
 	old.begin(old.introduce("order", true), "a", "init-a")
 	m := take(t, old, dir)
 	size := uint64(m.Bytes())
@@ -53,7 +53,7 @@ func TestRestoreSaysFirstWhatDoesNotFit(t *testing.T) {
 		"on disk, too small":     {node: disk(size / 10), onDisk: true, refuses: "disk space"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			next, warned, refused := machinesOfLevel(t, 4, start, fsm.LevelDisk-1), "", ""
+			next, warned, refused := machinesOfLevel(t, 4, start, feature.Disk-1), "", ""
 			if c.onDisk {
 				next = newMachines(t, 4, start)
 			}

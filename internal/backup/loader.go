@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -22,7 +22,7 @@ type loader struct {
 	// adding guards the fields below. Their order is also that of the parts.
 	adding sync.Mutex
 	// has has the versions of specifications that the shard got. pending has the records that are not sent yet.
-	has     map[fsm.SpecKey]bool
+	has     map[machine.SpecKey]bool
 	pending *statev1.RestoredRecords
 	size    int
 	parts   chan part
@@ -31,7 +31,7 @@ type loader struct {
 type part = *statev1.RestoredRecords
 
 // need sends a version of a specification and its heir to the shard, unless the shard has them.
-func (l *loader) need(ctx context.Context, key fsm.SpecKey) error {
+func (l *loader) need(ctx context.Context, key machine.SpecKey) error {
 	l.adding.Lock()
 	defer l.adding.Unlock()
 	return l.needLocked(ctx, key)
@@ -41,7 +41,7 @@ func (l *loader) need(ctx context.Context, key fsm.SpecKey) error {
 func (l *loader) needForHeld(ctx context.Context, held *statev1.HeldRecord) error {
 	for _, st := range held.GetSteps() {
 		o := st.GetStep().GetObservation()
-		key := fsm.SpecKey{Namespace: held.GetKey().GetNamespace(), Name: o.GetSpec(), Version: o.GetSpecVersion()}
+		key := machine.SpecKey{Namespace: held.GetKey().GetNamespace(), Name: o.GetSpec(), Version: o.GetSpecVersion()}
 		if err := l.need(ctx, key); err != nil {
 			return err
 		}
@@ -49,7 +49,7 @@ func (l *loader) needForHeld(ctx context.Context, held *statev1.HeldRecord) erro
 	return nil
 }
 
-func (l *loader) needLocked(ctx context.Context, key fsm.SpecKey) error {
+func (l *loader) needLocked(ctx context.Context, key machine.SpecKey) error {
 	v := l.content.versions[key]
 	if v == nil || l.has[key] {
 		return nil
@@ -148,7 +148,7 @@ func (l *loader) send(ctx context.Context, records *statev1.RestoredRecords) err
 	payload := &statev1.Payload{Source: &statev1.Payload_Inline{Inline: data}}
 	var chunks []*statev1.StageChunk
 	if len(data) > partBytes+1<<10 {
-		if payload, chunks, err = fsm.NewPayload(records); err != nil {
+		if payload, chunks, err = machine.NewPayload(records); err != nil {
 			return err
 		}
 	}

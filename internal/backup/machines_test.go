@@ -15,7 +15,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/states"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -25,7 +29,7 @@ import (
 // machines is a cluster without Raft: its logs have one reader.
 type machines struct {
 	testing.TB
-	catalog *fsm.Catalog
+	catalog *catalog.Catalog
 	shards  []*fsm.Shard
 	indexes []uint64 // by group
 	slots   ring.SlotTable
@@ -39,7 +43,7 @@ type machines struct {
 var errBroken = errors.New("the connection broke")
 
 func newMachines(t testing.TB, shards int, now time.Time) *machines {
-	return machinesOfLevel(t, shards, now, fsm.FeatureLevel)
+	return machinesOfLevel(t, shards, now, feature.Newest)
 }
 
 func machinesOfLevel(t testing.TB, shards int, now time.Time, level uint32) *machines {
@@ -47,7 +51,7 @@ func machinesOfLevel(t testing.TB, shards int, now time.Time, level uint32) *mac
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &machines{TB: t, catalog: fsm.NewCatalog(), indexes: make([]uint64, shards+1), slots: slots, now: now, level: level}
+	c := &machines{TB: t, catalog: catalog.New(), indexes: make([]uint64, shards+1), slots: slots, now: now, level: level}
 	form := &statev1.FormCluster{ClusterId: fmt.Sprint("c", shards), ClusterName: "test", Shards: uint32(shards), FeatureLevel: c.level, Nodes: []*statev1.Node{{Id: "n1"}}}
 	for _, r := range slots.Ranges() {
 		form.Slots = append(form.Slots, &statev1.SlotRange{First: uint32(r.First), Last: uint32(r.Last), Shard: r.Shard})
@@ -61,14 +65,14 @@ func machinesOfLevel(t testing.TB, shards int, now time.Time, level uint32) *mac
 }
 
 // apply applies a command in an entry of its own.
-func (c *machines) apply(group uint32, cmd *statev1.Command) fsm.Result {
+func (c *machines) apply(group uint32, cmd *statev1.Command) machine.Result {
 	c.now = c.now.Add(time.Millisecond)
 	c.indexes[group]++
 	data, err := proto.Marshal(&statev1.Entry{FeatureLevel: c.level, TimeUnixNano: c.now.UnixNano(), Commands: []*statev1.Command{cmd}})
 	if err != nil {
 		c.Fatal(err)
 	}
-	var results []fsm.Result
+	var results []machine.Result
 	if group == 0 {
 		results, err = c.catalog.Apply(c.indexes[0], data)
 	} else {
@@ -90,25 +94,25 @@ func (c *machines) must(group uint32, cmd *statev1.Command) any {
 }
 
 // on applies a command about an instance, and installs the specification when the shard needs it.
-func (c *machines) on(id string, spec fsm.SpecKey, cmd *statev1.Command) fsm.Result {
+func (c *machines) on(id string, spec machine.SpecKey, cmd *statev1.Command) machine.Result {
 	group := c.slots.ShardOf("default", id)
 	for {
 		res := c.apply(group, cmd)
-		if fsm.ReasonOf(asError(res)) != typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED {
+		if refusal.ReasonOf(asError(res)) != typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED {
 			return res
 		}
 		c.install(group, spec)
 	}
 }
 
-func asError(r fsm.Result) error {
+func asError(r machine.Result) error {
 	if r.Err == nil {
 		return nil
 	}
 	return r.Err
 }
 
-func (c *machines) install(group uint32, key fsm.SpecKey) {
+func (c *machines) install(group uint32, key machine.SpecKey) {
 	view, _ := c.catalog.Spec(key.Namespace, key.Name, key.Version)
 	model, st, _ := c.catalog.ModelContent(key, 0)
 	table, err := fsm.FrontierTableOf(view.Definition)
@@ -122,7 +126,7 @@ func (c *machines) install(group uint32, key fsm.SpecKey) {
 }
 
 func (c *machines) payload(m proto.Message) *statev1.Payload {
-	p, _, err := fsm.NewPayload(m)
+	p, _, err := machine.NewPayload(m)
 	if err != nil {
 		c.Fatal(err)
 	}
@@ -133,7 +137,7 @@ func (c *machines) payload(m proto.Message) *statev1.Payload {
 const timeout = time.Hour
 
 // introduce applies a specification. A sealed one has its own transitions as its model.
-func (c *machines) introduce(name string, sealed bool) fsm.SpecKey {
+func (c *machines) introduce(name string, sealed bool) machine.SpecKey {
 	def := &typesv1.Specification{Name: name, InitialState: "a", TransitionTimeout: durationpb.New(timeout), Transitions: []*typesv1.Transition{
 		{From: "a", Action: "go", To: "b"}, {From: "b", Action: "back", To: "a"}, {From: "b", Action: "stay", To: "b"},
 	}}
@@ -143,19 +147,19 @@ func (c *machines) introduce(name string, sealed bool) fsm.SpecKey {
 	res := c.must(0, &statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: &statev1.IntroduceSpecification{
 		Namespace: "default", Name: name, Payload: c.payload(&statev1.Introduction{Specification: def}),
 	}}})
-	return fsm.SpecKey{Namespace: "default", Name: name, Version: res.(*fsm.CatalogResult).Version}
+	return machine.SpecKey{Namespace: "default", Name: name, Version: res.(*catalog.Result).Version}
 }
 
 func keyOf(id string) *statev1.Key { return &statev1.Key{Namespace: "default", Id: id} }
 
-func (c *machines) begin(spec fsm.SpecKey, id, request string) fsm.Result {
+func (c *machines) begin(spec machine.SpecKey, id, request string) machine.Result {
 	return c.on(id, spec, &statev1.Command{Kind: &statev1.Command_InitInstance{InitInstance: &statev1.InitInstance{
 		Key: keyOf(id), Spec: spec.Name, SpecVersion: spec.Version, RequestId: request, Meta: map[string]string{"of": id},
 	}}})
 }
 
-func (c *machines) step(id, action, to, request string, after ...string) fsm.Result {
-	return c.on(id, fsm.SpecKey{}, &statev1.Command{Kind: &statev1.Command_Step{Step: &statev1.Step{Key: keyOf(id), Action: action, ToState: to, RequestId: request, After: after}}})
+func (c *machines) step(id, action, to, request string, after ...string) machine.Result {
+	return c.on(id, machine.SpecKey{}, &statev1.Command{Kind: &statev1.Command_Step{Step: &statev1.Step{Key: keyOf(id), Action: action, ToState: to, RequestId: request, After: after}}})
 }
 
 // work does what the leaders of shards do: it hands over what they learned, and follows the catalog's restore.
@@ -219,7 +223,7 @@ func (c *machines) Restore(_ context.Context, req *spexv1.RestoreRequest) (*spex
 	for _, r := range c.slots.Ranges() {
 		resp.Ranges = append(resp.Ranges, &spexv1.SlotRange{FirstSlot: uint32(r.First), Shard: r.Shard})
 	}
-	if done, ok := res.Value.(*fsm.CatalogResult); ok {
+	if done, ok := res.Value.(*catalog.Result); ok {
 		resp.Revision = done.Version
 		c.work()
 	}
@@ -259,7 +263,7 @@ func (c *machines) checkReplicas() {
 func (c *machines) ids(names []string) string {
 	var b strings.Builder
 	for _, id := range names {
-		v, ok := c.shards[c.slots.ShardOf("default", id)-1].Instance(fsm.Key{Namespace: "default", ID: id})
+		v, ok := c.shards[c.slots.ShardOf("default", id)-1].Instance(machine.Key{Namespace: "default", ID: id})
 		if !ok {
 			fmt.Fprintf(&b, "%s: none\n", id)
 			continue

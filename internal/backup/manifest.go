@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 )
 
@@ -150,9 +149,9 @@ func fileName(shard uint32) string {
 // ReadManifest reads the manifest of a backup, and returns its SHA-256 too. For a backup that needs a later release, it returns
 // an error, and the fields that this release knows.
 func ReadManifest(ctx context.Context, s Store, name string) (m *Manifest, sum [sha256.Size]byte, err error) {
-	if m, sum, err = readManifest(ctx, s, name); err == nil && m.FeatureLevel > fsm.FeatureLevel {
+	if m, sum, err = readManifest(ctx, s, name); err == nil && m.FeatureLevel > feature.Newest {
 		return m, [sha256.Size]byte{}, fmt.Errorf("%s is of a cluster with feature level %d, and this release knows levels up to %d: %w",
-			s.String(name), m.FeatureLevel, fsm.FeatureLevel, feature.ErrNewerBackup)
+			s.String(name), m.FeatureLevel, feature.Newest, feature.ErrNewerBackup)
 	}
 	return m, sum, err
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -38,7 +38,7 @@ func TestRestoresKnowWhichVersionsPredateTheOrder(t *testing.T) {
 		} {
 			c.must(1, &statev1.Command{Kind: &statev1.Command_Step{Step: step}})
 		}
-		v, _ := c.shards[0].Instance(fsm.Key{Namespace: "default", ID: "skewed"})
+		v, _ := c.shards[0].Instance(machine.Key{Namespace: "default", ID: "skewed"})
 		if v.OrderUnknown != tt.orderUnknown {
 			t.Errorf("after the levels %v, the instance is %s, and order unknown is %t", tt.levels, v.Conformance, v.OrderUnknown)
 		}

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -100,10 +100,10 @@ func (v *version) fit(i *identifier, table [sha256.Size]byte) {
 }
 
 // loads returns the records of a version of a specification, or of a shard, in messages that fit into an upload.
-func loads(key fsm.SpecKey, records []*statev1.Record) (list []*statev1.RestoredRecords) {
+func loads(key machine.SpecKey, records []*statev1.Record) (list []*statev1.RestoredRecords) {
 	size := 0
 	for _, r := range records {
-		if n := proto.Size(r) + 8; len(list) == 0 || size+n > fsm.MaxUploadBytes-1<<10 {
+		if n := proto.Size(r) + 8; len(list) == 0 || size+n > machine.MaxUploadBytes-1<<10 {
 			list, size = append(list, &statev1.RestoredRecords{}), 0
 			if len(list) > 1 {
 				list[len(list)-1].Spec = key.Proto()

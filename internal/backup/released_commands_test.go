@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/node/shardparts"
 	"github.com/spexio/spex/internal/storage/snaprecord"
 	"github.com/spexio/spex/internal/storage/snapshot"
@@ -96,7 +97,7 @@ func TestNoMachineLoadsACarrierAlone(t *testing.T) {
 		}
 		var machine interface{ Restore(io.Reader) error } = fsm.NewShard()
 		if shard == 0 {
-			machine = fsm.NewCatalog()
+			machine = catalog.New()
 		}
 		if err := machine.Restore(bytes.NewReader(asSent(t, records...))); err != nil {
 			t.Fatal(err)

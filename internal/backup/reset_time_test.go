@@ -16,7 +16,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -31,8 +33,8 @@ func idAt(at time.Time, n int) string {
 	return id.String()
 }
 
-func (c *machines) delete(id, request string) fsm.Result {
-	return c.on(id, fsm.SpecKey{}, &statev1.Command{Kind: &statev1.Command_DeleteInstance{DeleteInstance: &statev1.DeleteInstance{Key: keyOf(id), RequestId: request}}})
+func (c *machines) delete(id, request string) machine.Result {
+	return c.on(id, machine.SpecKey{}, &statev1.Command{Kind: &statev1.Command_DeleteInstance{DeleteInstance: &statev1.DeleteInstance{Key: keyOf(id), RequestId: request}}})
 }
 
 // erase erases an instance on every shard. The time serves as the number of the erasure.
@@ -52,7 +54,7 @@ func (c *machines) idle(d time.Duration) {
 }
 
 // appliedAnew reports whether a request had an effect, in place of its first answer or a refusal.
-func appliedAnew(res fsm.Result) bool {
+func appliedAnew(res machine.Result) bool {
 	return res.Err == nil && !res.Value.(*fsm.StepResult).Duplicate
 }
 
@@ -254,7 +256,7 @@ func TestARetryBringsNoErasedInstanceBackAfterARestore(t *testing.T) {
 	next := newMachines(t, 3, old.now)
 	mustRestore(t, next, dir, take(t, old, dir), RestoreOptions{})
 	for name, c := range map[string]*machines{"old": old, "restored": next} {
-		if res := c.begin(spec, "i", "init"); fsm.ReasonOf(asError(res)) != typesv1.Reason_REASON_OUTCOME_UNKNOWN {
+		if res := c.begin(spec, "i", "init"); refusal.ReasonOf(asError(res)) != typesv1.Reason_REASON_OUTCOME_UNKNOWN {
 			t.Errorf("the retry in the %s cluster: %+v", name, res)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/accounts"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -296,7 +296,7 @@ func (r *restorer) connect(ranges []*spexv1.SlotRange) error {
 		shards = max(shards, one.GetShard())
 	}
 	for id := range shards {
-		r.shards = append(r.shards, &loader{restorer: r, shard: id + 1, has: map[fsm.SpecKey]bool{}, parts: make(chan part, 4)})
+		r.shards = append(r.shards, &loader{restorer: r, shard: id + 1, has: map[machine.SpecKey]bool{}, parts: make(chan part, 4)})
 	}
 	return nil
 }
@@ -396,12 +396,12 @@ func (r *restorer) distributeFile(ctx context.Context, s Store, name string, f F
 
 // distributor returns the visitor that hands out the identifiers of one file.
 func (r *restorer) distributor(ctx context.Context) visitor {
-	tables := map[fsm.SpecKey][32]byte{}
+	tables := map[machine.SpecKey][32]byte{}
 	return visitor{one: func(i *identifier) error {
-		key := fsm.SpecKeyOf(i.head.GetSpec())
+		key := machine.SpecKeyOf(i.head.GetSpec())
 		r.content.reset.identifier(i, r.content.versions[key])
 		r.content.versions[key].fit(i, tables[key])
-		i.shorten(fsm.MaxUploadBytes - partBytes)
+		i.shorten(machine.MaxUploadBytes - partBytes)
 		var one tally
 		if err := one.addUnmarked(i); err != nil {
 			return err
@@ -412,7 +412,7 @@ func (r *restorer) distributor(ctx context.Context) visitor {
 		r.mu.Unlock()
 		to := r.of(i.head.GetKey())
 		for _, e := range i.head.GetEarlier() { // they explain the steps before a migration
-			if err := to.need(ctx, fsm.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: e.GetVersion()}); err != nil {
+			if err := to.need(ctx, machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: e.GetVersion()}); err != nil {
 				return err
 			}
 		}
@@ -420,10 +420,10 @@ func (r *restorer) distributor(ctx context.Context) visitor {
 	}, other: func(rec *statev1.Record) error {
 		switch kind := rec.GetKind().(type) {
 		case *statev1.Record_Spec:
-			tables[fsm.SpecKeyOf(kind.Spec.GetSpec())] = tableHash(kind.Spec.GetFrontierTable())
+			tables[machine.SpecKeyOf(kind.Spec.GetSpec())] = tableHash(kind.Spec.GetFrontierTable())
 		case *statev1.Record_Awaiting:
 			to := r.of(kind.Awaiting.GetStep().GetKey())
-			return errors.Join(to.need(ctx, fsm.SpecKeyOf(kind.Awaiting.GetSpec())), to.add(ctx, []*statev1.Record{rec}))
+			return errors.Join(to.need(ctx, machine.SpecKeyOf(kind.Awaiting.GetSpec())), to.add(ctx, []*statev1.Record{rec}))
 		case *statev1.Record_Held:
 			r.content.reset.record(rec)
 			to := r.of(kind.Held.GetKey())
@@ -436,7 +436,7 @@ func (r *restorer) distributor(ctx context.Context) visitor {
 // distributeRest hands out what any one shard may have, and what all must have.
 func (r *restorer) distributeRest(ctx context.Context) error {
 	for _, rec := range r.content.loose {
-		key := fsm.SpecKeyOf(rec.GetOutbox().GetSpec())
+		key := machine.SpecKeyOf(rec.GetOutbox().GetSpec())
 		to := r.of(&statev1.Key{Namespace: key.Namespace, Id: key.Name})
 		if err := errors.Join(to.need(ctx, key), to.add(ctx, []*statev1.Record{rec})); err != nil {
 			return err
@@ -450,7 +450,7 @@ func (r *restorer) distributeRest(ctx context.Context) error {
 		rec := e.Record()
 		rec.GetLedger().Awaited = nil // these steps would come again on other shards
 		// The version explains the findings, and retires the entry.
-		if err := errors.Join(to.need(ctx, fsm.SpecKey{Namespace: e.Namespace, Name: e.Spec, Version: e.Version}), to.add(ctx, []*statev1.Record{rec})); err != nil {
+		if err := errors.Join(to.need(ctx, machine.SpecKey{Namespace: e.Namespace, Name: e.Spec, Version: e.Version}), to.add(ctx, []*statev1.Record{rec})); err != nil {
 			return err
 		}
 	}
@@ -463,7 +463,7 @@ func (r *restorer) distributeRest(ctx context.Context) error {
 	for _, report := range r.content.unsettled.standing() {
 		to := r.of(report.GetStep().GetKey()) // its withdrawal would come on this shard
 		rec := &statev1.Record{Kind: &statev1.Record_Report{Report: report}}
-		if err := errors.Join(to.need(ctx, fsm.SpecKeyOf(report.GetSpec())), to.add(ctx, []*statev1.Record{rec})); err != nil {
+		if err := errors.Join(to.need(ctx, machine.SpecKeyOf(report.GetSpec())), to.add(ctx, []*statev1.Record{rec})); err != nil {
 			return err
 		}
 	}

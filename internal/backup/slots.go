@@ -8,7 +8,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/shardparts"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/ring"
@@ -20,11 +20,11 @@ type Slots struct {
 	Last  uint32 `json:"last"`
 }
 
-func slotsOf(r fsm.Slots) Slots { return Slots{r.First, r.End - 1} }
+func slotsOf(r machine.Slots) Slots { return Slots{r.First, r.End - 1} }
 
-func (s Slots) span() fsm.Slots { return fsm.Slots{First: s.First, End: s.Last + 1} }
+func (s Slots) span() machine.Slots { return machine.Slots{First: s.First, End: s.Last + 1} }
 
-func describe(r fsm.Slots) string {
+func describe(r machine.Slots) string {
 	if r.Len() == 0 {
 		return "no slots"
 	}
@@ -43,13 +43,13 @@ type cover struct {
 // covered is what the state of one shard has.
 type covered struct {
 	shard uint32
-	fsm.Slots
+	machine.Slots
 }
 
 // scan reads the state of a shard, and notes its slots. A state has one header, or several if it has the shards that were
 // split off too. Each identifier must be in a slot of the header before it.
-func (c *cover) scan(r io.Reader, shard uint32, v visitor) (all fsm.Slots, err error) {
-	var part fsm.Slots
+func (c *cover) scan(r io.Reader, shard uint32, v visitor) (all machine.Slots, err error) {
+	var part machine.Slots
 	headers := 0
 	checked := visitor{raw: v.raw, other: func(rec *statev1.Record) error {
 		if h := rec.GetShardHeader(); h != nil {
@@ -68,7 +68,7 @@ func (c *cover) scan(r io.Reader, shard uint32, v visitor) (all fsm.Slots, err e
 	}}
 	if v.one != nil {
 		checked.one = func(i *identifier) error {
-			if key := i.head.GetKey(); !part.Owns(fsm.KeyOf(key)) {
+			if key := i.head.GetKey(); !part.Owns(machine.KeyOf(key)) {
 				return fmt.Errorf("the instance %q is in slot %d, and its shard has %s", key.GetId(), ring.SlotOf(key.GetNamespace(), key.GetId()), describe(part))
 			}
 			return v.one(i)
@@ -84,7 +84,7 @@ func (c *cover) scan(r io.Reader, shard uint32, v visitor) (all fsm.Slots, err e
 }
 
 // add notes the slots of a shard whose state was read whole.
-func (c *cover) add(shard uint32, r fsm.Slots) {
+func (c *cover) add(shard uint32, r machine.Slots) {
 	if r.Len() > 0 {
 		c.parts = append(c.parts, covered{shard, r})
 	}
@@ -107,10 +107,10 @@ func (c *cover) scanFile(r io.Reader, f File, v visitor) error {
 func (c *cover) check() error {
 	slices.SortStableFunc(c.parts, func(a, b covered) int { return cmp.Compare(a.First, b.First) })
 	var last covered
-	for _, p := range append(c.parts, covered{Slots: fsm.Slots{First: ring.Slots}}) {
+	for _, p := range append(c.parts, covered{Slots: machine.Slots{First: ring.Slots}}) {
 		switch {
 		case p.First > last.End:
-			return fmt.Errorf("no shard has %s", describe(fsm.Slots{First: last.End, End: p.First}))
+			return fmt.Errorf("no shard has %s", describe(machine.Slots{First: last.End, End: p.First}))
 		case p.First < last.End:
 			return fmt.Errorf("the shards %d and %d both have slot %d", last.shard, p.shard, p.First)
 		}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/snapshot"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -98,7 +98,7 @@ func rewrite(t *testing.T, m *Manifest, states map[uint32][]byte) Dir {
 
 // Until an upgrade is finished, the release before must be able to restore the backups.
 func TestManifestsNameSlotsOnceShardsCanSplit(t *testing.T) {
-	for level, slots := range map[uint32]bool{fsm.LevelSplit - 1: false, fsm.LevelSplit: true} {
+	for level, slots := range map[uint32]bool{feature.Split - 1: false, feature.Split: true} {
 		m := take(t, machinesOfLevel(t, 2, start, level), Dir(t.TempDir()))
 		data, err := m.encode()
 		if err != nil || bytes.Contains(data, []byte(`"slots"`)) != slots || (m.Format == formatNumbered) == slots {

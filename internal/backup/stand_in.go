@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/shardparts"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -138,7 +138,7 @@ func (in *standIn) scan(ctx context.Context, progress Progress, v visitor) error
 		return nil
 	}
 	slots, hasCounts := in.Slots.span(), false
-	owns := func(key *statev1.Key) bool { return slots.Owns(fsm.KeyOf(key)) }
+	owns := func(key *statev1.Key) bool { return slots.Owns(machine.KeyOf(key)) }
 	one := func(i *identifier) error {
 		if !owns(i.head.GetKey()) {
 			return nil

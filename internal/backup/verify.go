@@ -9,7 +9,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
 )
 
@@ -44,7 +44,7 @@ func Verify(ctx context.Context, s Store, name string, progress Progress) (*Mani
 	for _, f := range m.Files {
 		err := openFile(ctx, s, name, f, progress, func(r io.Reader) error {
 			if f.Shard == 0 {
-				return fsm.NewCatalog().Restore(r)
+				return catalog.New().Restore(r)
 			}
 			var load trialLoad
 			return load.end(slots.scanFile(r, f, visitor{one: seen.add, other: load.begin, raw: load.record}))

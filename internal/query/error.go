@@ -10,7 +10,7 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -101,9 +101,9 @@ func Refusal(err error) error {
 	var bad *Error
 	switch {
 	case errors.As(err, &bad) && !bad.Limit:
-		return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "where: %v", err)
+		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "where: %v", err)
 	case errors.As(err, &bad), errors.Is(err, ErrCost):
-		return fsm.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "where: %v", err)
+		return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "where: %v", err)
 	}
 	return err
 }

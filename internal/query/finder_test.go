@@ -21,14 +21,14 @@ func waitingStep(id string, n uint64) *statev1.Command {
 	return cmd
 }
 
-func (m *machine) checkpoint() {
+func (m *testShard) checkpoint() {
 	if _, err := m.Checkpoint(); err != nil {
 		m.Fatal(err)
 	}
 }
 
 // allPages returns the ids on all pages of a selection, and how many instances they examined.
-func (m *machine) allPages(s *Selection, o order, size int) (found []string, examined int) {
+func (m *testShard) allPages(s *Selection, o order, size int) (found []string, examined int) {
 	for page := (Page{More: true}); page.More; {
 		var err error
 		after := page.place()
@@ -46,7 +46,7 @@ func (m *machine) allPages(s *Selection, o order, size int) (found []string, exa
 }
 
 // naively returns what a selection should find, by a look at every instance.
-func (m *machine) naively(s *Selection, o order) []string {
+func (m *testShard) naively(s *Selection, o order) []string {
 	all, _, more := m.Scan("default", "", "", "", 10_000)
 	if more {
 		m.Fatal("too many instances")

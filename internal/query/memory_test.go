@@ -17,7 +17,7 @@ import (
 const heavyBytes = 128 << 10
 
 // newArchive has 120 heavy instances with a held step each, and 300 light ones that are newer.
-func newArchive(t *testing.T) *machine {
+func newArchive(t *testing.T) *testShard {
 	m := newMachine(t)
 	for i := range 120 {
 		m.now = m.now.Add(time.Millisecond)

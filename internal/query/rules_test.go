@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -33,7 +33,7 @@ func TestSelectionsByRules(t *testing.T) {
 		m.now = m.now.Add(time.Hour)
 		m.do(step("late", "ship", "done"))
 		paid, _, _ := m.Scan("default", "", "paid", "", 1)
-		last := fsm.StepRef{Key: paid[0].Key, Incarnation: paid[0].Incarnation, Seq: 2}
+		last := machine.StepRef{Key: paid[0].Key, Incarnation: paid[0].Incarnation, Seq: 2}
 		m.do(&statev1.Command{Kind: &statev1.Command_FireTimeout{FireTimeout: &statev1.FireTimeout{Step: last.Proto()}}})
 		for _, when := range []string{"at once", "when the records are packed"} {
 			for where, want := range selected {

@@ -12,30 +12,32 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 var begun = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// machine is a shard with one specification, and the log that feeds it.
-type machine struct {
+// testShard is a shard with one specification, and the log that feeds it.
+type testShard struct {
 	rapid.TB
 	*fsm.Shard
 	index uint64
 	now   time.Time
 }
 
-func newMachine(t rapid.TB) *machine { return newMachineWith(t, &typesv1.Specification{}) }
+func newMachine(t rapid.TB) *testShard { return newMachineWith(t, &typesv1.Specification{}) }
 
 // newMachineWith takes the rules and timeouts of its specification from s.
-func newMachineWith(t rapid.TB, s *typesv1.Specification) *machine {
+func newMachineWith(t rapid.TB, s *typesv1.Specification) *testShard {
 	return newMachineOn(t, fsm.NewShard(), s)
 }
 
-func newMachineOn(t rapid.TB, shard *fsm.Shard, s *typesv1.Specification) *machine {
-	m := &machine{TB: t, Shard: shard, now: begun}
-	payload, _, err := fsm.NewPayload(&statev1.SpecificationContent{Model: &statev1.ModelContent{}, Specification: &typesv1.Specification{
+func newMachineOn(t rapid.TB, shard *fsm.Shard, s *typesv1.Specification) *testShard {
+	m := &testShard{TB: t, Shard: shard, now: begun}
+	payload, _, err := machine.NewPayload(&statev1.SpecificationContent{Model: &statev1.ModelContent{}, Specification: &typesv1.Specification{
 		Name: "order", InitialState: "new", Transitions: []*typesv1.Transition{{From: "new", Action: "pay", To: "paid"}, {From: "paid", Action: "ship", To: "done"}},
 		Rules: s.Rules, Timeouts: s.Timeouts, TransitionTimeout: s.TransitionTimeout,
 	}})
@@ -49,10 +51,10 @@ func newMachineOn(t rapid.TB, shard *fsm.Shard, s *typesv1.Specification) *machi
 	return m
 }
 
-func (m *machine) do(cmds ...*statev1.Command) {
+func (m *testShard) do(cmds ...*statev1.Command) {
 	m.Helper()
 	m.index++
-	data, err := proto.Marshal(&statev1.Entry{FeatureLevel: fsm.FeatureLevel, TimeUnixNano: m.now.UnixNano(), Commands: cmds})
+	data, err := proto.Marshal(&statev1.Entry{FeatureLevel: feature.Newest, TimeUnixNano: m.now.UnixNano(), Commands: cmds})
 	if err != nil {
 		m.Fatal(err)
 	}
@@ -299,7 +301,7 @@ func TestPagesWithLargeMetaDataAreShort(t *testing.T) {
 // TestOffModel: an expression that only instances off their model can match is not evaluated for the others.
 func TestOffModel(t *testing.T) {
 	m := newMachine(t)
-	payload, _, err := fsm.NewPayload(&statev1.SpecificationContent{
+	payload, _, err := machine.NewPayload(&statev1.SpecificationContent{
 		Model: &statev1.ModelContent{Version: 1, Transitions: []*statev1.VersionedTransition{
 			{Version: 1, Transition: &typesv1.Transition{Action: "__initialisation__", To: "new"}}, {Version: 1, Transition: &typesv1.Transition{From: "new", Action: "pay", To: "paid"}},
 		}},

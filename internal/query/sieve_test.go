@@ -11,11 +11,12 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
 
 // transcript writes down all that a caller sees of the pages of a selection.
-func (m *machine) transcript(s Selection, o order, size int) string {
+func (m *testShard) transcript(s Selection, o order, size int) string {
 	var text strings.Builder
 	for page := (Page{More: true}); page.More; {
 		var err error
@@ -52,7 +53,7 @@ func TestTheSieveChangesNoPage(t *testing.T) {
 			for range 15 {
 				m.now = m.now.Add(time.Duration(rapid.IntRange(0, 1).Draw(t, "seconds")) * time.Second)
 				id := fmt.Sprint("i", rapid.IntRange(0, 25).Draw(t, "id"))
-				v, exists := m.Instance(fsm.Key{Namespace: "default", ID: id})
+				v, exists := m.Instance(machine.Key{Namespace: "default", ID: id})
 				switch what := rapid.IntRange(0, 5).Draw(t, "what"); {
 				case !exists:
 					begin := initialise(id, metas.Draw(t, "meta"))
@@ -94,7 +95,7 @@ func TestTheSieveChangesNoPage(t *testing.T) {
 
 // newShop returns a machine with 3,000 orders, of which the store has the older half. One in 500 has a coupon. One customer has a run
 // of 600 orders, and the others have one each.
-func newShop(t *testing.T) *machine {
+func newShop(t *testing.T) *testShard {
 	m := newMachine(t)
 	for i := range 3000 {
 		m.now = m.now.Add(time.Duration(i%2) * time.Second)

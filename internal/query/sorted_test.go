@@ -33,7 +33,7 @@ func (s *countingStore) Scan(from, to []byte, backward bool, visit func(key, val
 const storedOrders = 6000
 
 // newStoredShop returns a machine whose orders are all in its store. Each customer has six, half are paid by card, and six have a coupon.
-func newStoredShop(t *testing.T) (*machine, *countingStore) {
+func newStoredShop(t *testing.T) (*testShard, *countingStore) {
 	store := &countingStore{Store: kv.NewMemory()}
 	shard, err := fsm.OpenShard(store, 0)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/node/diskspace"
 	"github.com/spexio/spex/internal/node/memwatch"
 	"github.com/spexio/spex/internal/server/tracing"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/webhook"
 	"github.com/spexio/spex/shard"
 	"github.com/spexio/spex/shard/store"
@@ -69,7 +70,7 @@ type Config struct {
 	// shard. They have no effect on an existing cluster.
 	Shards, Replicas int
 	// Settings are the settings of a new cluster. They can be changed while it runs.
-	Settings      Settings
+	Settings      settings.Settings
 	Timing        shard.Timing
 	GossipTimings gossip.Timings
 	// Placement: see cluster.NodeConfig.
@@ -77,7 +78,7 @@ type Config struct {
 	// CopyRate: see transport.NetConfig.
 	CopyRate int64
 	// DeadAfter is how long a node of a new cluster may be silent before its replicas are replaced;
-	// 0 means fsm.DefaultDeadAfter.
+	// 0 means catalog.DefaultDeadAfter.
 	DeadAfter time.Duration
 	Version   string
 	Logger    *slog.Logger
@@ -133,9 +134,6 @@ type Hooks struct {
 	// Now is the clock of the node's groups; nil means time.Now.
 	Now func() time.Time
 }
-
-// Settings configure how much history a cluster keeps; see fsm.Settings.
-type Settings = fsm.Settings
 
 func (c Config) space() diskspace.Config {
 	return diskspace.Config{Dir: c.DataDir, Limits: c.Space, Measure: c.Hooks.Space}

@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/node/diskstate"
@@ -117,9 +117,9 @@ func (s *Server) leadersApplied() map[uint32]uint64 {
 
 // models and syncs are called after localStatus has returned a status, so the node and the store are open.
 
-func (s *Server) models() []fsm.ModelStatus {
+func (s *Server) models() []catalog.ModelStatus {
 	n := s.Node()
-	return slices.DeleteFunc(n.Models(), func(m fsm.ModelStatus) bool { return m.Key.Name == protocol.DrillSpec || n.SpecDeleted(m.Key) })
+	return slices.DeleteFunc(n.Models(), func(m catalog.ModelStatus) bool { return m.Key.Name == protocol.DrillSpec || n.SpecDeleted(m.Key) })
 }
 
 // deviationCounts returns the function from which a scrape gets the counts of the deviations.

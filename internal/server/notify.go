@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/webhook"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -27,7 +27,7 @@ func (s *Server) notify(sender *webhook.Sender, node *cluster.Node) {
 // decisions asks the node, which does not exist yet when the sender is made.
 type decisions struct{ s *Server }
 
-func (d decisions) DeletedSince(key fsm.SpecKey, at time.Time) bool {
+func (d decisions) DeletedSince(key machine.SpecKey, at time.Time) bool {
 	return d.s.Node().Decisions().DeletedSince(key, at)
 }
 
@@ -47,7 +47,7 @@ func (d decisions) FeatureLevel() uint32 {
 	return d.s.Node().Decisions().Catalog.Cluster().FeatureLevel
 }
 
-func (d decisions) RuleTitle(key fsm.SpecKey, rule string) string {
+func (d decisions) RuleTitle(key machine.SpecKey, rule string) string {
 	return d.s.Node().Decisions().RuleTitle(key, rule)
 }
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/spexio/spex/cluster"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -29,8 +29,8 @@ func (r resolver) PeerAddress(id string) (string, bool) {
 // is open.
 type peerHandler struct{ s *Server }
 
-func errStarting() *fsm.Error {
-	return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the node has not found its cluster yet: try again, or ask another node")
+func errStarting() *refusal.Error {
+	return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the node has not found its cluster yet: try again, or ask another node")
 }
 
 func (h peerHandler) node() (*cluster.Node, error) {
@@ -79,7 +79,7 @@ func (h peerHandler) Join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 
 func (h peerHandler) Status(ctx context.Context, req *peerv1.StatusRequest) (*peerv1.StatusResponse, error) {
 	if h.s.asksItself(ctx) {
-		return nil, fsm.Errorf(typesv1.Reason_REASON_WRONG_TARGET, "this process sent the request itself")
+		return nil, refusal.Errorf(typesv1.Reason_REASON_WRONG_TARGET, "this process sent the request itself")
 	}
 	return withNode(h, ctx, req, (*cluster.Node).PeerStatus)
 }

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -17,7 +17,7 @@ const removedFile = "REMOVED"
 
 // noteRemoval writes the file if err reports that the cluster has removed this node.
 func (s *Server) noteRemoval(err error) {
-	if fsm.ReasonOf(err) != typesv1.Reason_REASON_NODE_REMOVED {
+	if refusal.ReasonOf(err) != typesv1.Reason_REASON_NODE_REMOVED {
 		return
 	}
 	text := fmt.Sprintf("%v\n", err)
@@ -39,7 +39,7 @@ func (s *Server) checkRemoved() error {
 	if err != nil {
 		return err
 	}
-	return fsm.Errorf(typesv1.Reason_REASON_NODE_REMOVED,
+	return refusal.Errorf(typesv1.Reason_REASON_NODE_REMOVED,
 		"the node %s was removed from the cluster, which never takes it back: empty its data directory %s, and it joins as a new node; or stop this server for good",
 		s.identity.NodeID(), s.cfg.DataDir)
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/spexio/spex/cluster"
 	"github.com/spexio/spex/cluster/bootstrap"
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/diskspace"
@@ -157,7 +156,7 @@ func (s *Server) start() (err error) {
 	}
 	s.self = gossip.Member{
 		ID: s.identity.NodeID(), ClientAddress: tell.client, PeerAddress: tell.peer,
-		ClusterID: s.identity.ClusterID(), Version: cfg.Version, FeatureLevel: fsm.FeatureLevel, Zone: cfg.Zone,
+		ClusterID: s.identity.ClusterID(), Version: cfg.Version, FeatureLevel: feature.Newest, Zone: cfg.Zone,
 	}
 	var membership bootstrap.Membership
 	if cfg.Gossip != "" {
@@ -306,7 +305,7 @@ func (s *Server) enterCluster(node *cluster.Node, o bootstrap.Outcome) error {
 			return err
 		}
 		form.Settings = s.cfg.Settings.Proto()
-		if form.Settings.AutoSplit && form.FeatureLevel < fsm.LevelZones {
+		if form.Settings.AutoSplit && form.FeatureLevel < feature.Zones {
 			s.log.Warn("the new cluster begins without --auto-split, since a server has an earlier release: set auto_split after the upgrade")
 			form.Settings.AutoSplit = false
 		}

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
 	"github.com/spexio/spex/transport"
@@ -103,7 +103,7 @@ func TestARemovedNodeIsToldOnce(t *testing.T) {
 	if err := first.Ready(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	first.failWith(fsm.Errorf(typesv1.Reason_REASON_NODE_REMOVED, "the node was removed"))
+	first.failWith(refusal.Errorf(typesv1.Reason_REASON_NODE_REMOVED, "the node was removed"))
 	if first.Removed() {
 		t.Error("the server that learns of the removal does not end")
 	}

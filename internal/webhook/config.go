@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/webhook/digest"
@@ -44,7 +44,7 @@ type Config struct {
 	// Now is the clock of the cluster; nil means that of this machine, which may be off.
 	Now func() time.Time
 	// Deleted reports whether a version of a specification was deleted: nothing more is told about it. It may be nil.
-	Deleted func(fsm.SpecKey) bool
+	Deleted func(machine.SpecKey) bool
 	// Decisions, if set, takes the place of Deleted. Then known deviations are not told, and those that are back at once.
 	Decisions Decisions
 	// Transport sends the requests; nil means the network. For tests.
@@ -138,7 +138,7 @@ func (c *Config) rules() digest.Rules {
 // Decisions says what people have decided about deviations.
 type Decisions interface {
 	// DeletedSince reports whether a version of a specification was deleted after a time.
-	DeletedSince(key fsm.SpecKey, at time.Time) bool
+	DeletedSince(key machine.SpecKey, at time.Time) bool
 	// StateOf returns the state that a report gives its deviation, and when that was decided. It also takes a report that has only
 	// a namespace, a specification and the id of a deviation.
 	StateOf(r *spexv1.Report, now time.Time) (state string, decided time.Time)
@@ -160,7 +160,7 @@ func (c *Config) settleTime() time.Duration {
 
 // ruleTitles are Decisions that know the descriptions of rules.
 type ruleTitles interface {
-	RuleTitle(key fsm.SpecKey, rule string) string
+	RuleTitle(key machine.SpecKey, rule string) string
 }
 
 // ruleTitle returns the title of the rule of a message, or "". Every sender can read it in the catalog, so no topic keeps it.
@@ -169,11 +169,11 @@ func (c *Config) ruleTitle(m *format.Message) string {
 	if !ok || m.Rule == "" {
 		return ""
 	}
-	return titles.RuleTitle(fsm.SpecKey{Namespace: m.Namespace, Name: m.Spec, Version: m.Version}, m.Rule)
+	return titles.RuleTitle(machine.SpecKey{Namespace: m.Namespace, Name: m.Spec, Version: m.Version}, m.Rule)
 }
 
 // mutes reports whether nobody is told about what a version of a specification did at a time. id is that of the deviation, or "".
-func (c *Config) mutes(key fsm.SpecKey, id string, at time.Time) bool {
+func (c *Config) mutes(key machine.SpecKey, id string, at time.Time) bool {
 	switch {
 	case key.Name == protocol.DrillSpec && !slices.Contains(c.Specs, key.Name):
 		return true

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
@@ -166,7 +166,7 @@ func awaitsSource(list *spexv1.ListDeviationsResponse, line *spexv1.BlindSpot, r
 func (w *session) takeLosses(losses []digest.Loss) {
 	now := w.cfg.now()
 	for _, l := range losses {
-		muted := w.cfg.mutes(fsm.SpecKey{Namespace: l.Namespace, Name: l.Line.GetSpec()}, l.Line.GetId(), now)
+		muted := w.cfg.mutes(machine.SpecKey{Namespace: l.Namespace, Name: l.Line.GetSpec()}, l.Line.GetId(), now)
 		if !muted && w.digest.TakeLoss(l, now) {
 			w.keepWithin(now, keepEvery)
 		}

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
@@ -26,9 +26,9 @@ type dropping struct {
 	dropped atomic.Uint64
 }
 
-func (d *dropping) FeatureLevel() uint32                     { return d.level }
-func (d *dropping) SettleTime() time.Duration                { return settle.Quiet }
-func (d *dropping) DeletedSince(fsm.SpecKey, time.Time) bool { return false }
+func (d *dropping) FeatureLevel() uint32                         { return d.level }
+func (d *dropping) SettleTime() time.Duration                    { return settle.Quiet }
+func (d *dropping) DeletedSince(machine.SpecKey, time.Time) bool { return false }
 
 func (d *dropping) StateOf(*spexv1.Report, time.Time) (string, time.Time) {
 	return triage.Open, time.Time{}

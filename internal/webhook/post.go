@@ -131,15 +131,15 @@ func (r *receiver) postTo(ctx context.Context, address, id string, body format.B
 	if resp.StatusCode/100 == 2 {
 		return nil
 	}
-	err = refusal(resp, answer, now)
+	err = refusedPost(resp, answer, now)
 	if address != r.cfg.URL { // one of several
 		err = fmt.Errorf("%s: %w", hostOf(address), err)
 	}
 	return err
 }
 
-// refusal explains an answer that is no success.
-func refusal(resp *http.Response, answer []byte, now time.Time) error {
+// refusedPost explains an answer that is no success.
+func refusedPost(resp *http.Response, answer []byte, now time.Time) error {
 	f := &failure{text: "the receiver answered " + strconv.Itoa(resp.StatusCode) + " " + http.StatusText(resp.StatusCode), wait: retryAfter(resp.Header.Get("Retry-After"), now)}
 	if resp.StatusCode/100 == 3 {
 		f.text += ": Spex follows no redirects, so give --notify-url the address to which it leads"

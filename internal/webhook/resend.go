@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/webhook/format"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -81,7 +81,7 @@ func (a *alerts) keepDiagnosis(m *format.Message) {
 // resolveMuted ends the alerts of specifications that were deleted, and of known deviations.
 func (w *session) resolveMuted(now time.Time) {
 	for _, a := range w.alerts.active {
-		if m := a.Message; a.Ends.After(now) && w.cfg.mutes(fsm.SpecKey{Namespace: m.Namespace, Name: m.Spec, Version: m.Version}, m.Deviation, a.last) {
+		if m := a.Message; a.Ends.After(now) && w.cfg.mutes(machine.SpecKey{Namespace: m.Namespace, Name: m.Spec, Version: m.Version}, m.Deviation, a.last) {
 			a.Ends, a.until, w.alerts.due = now, now.Add(resolveFor), now
 		}
 	}

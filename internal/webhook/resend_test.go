@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/webhook/format"
 )
 
@@ -103,7 +103,7 @@ func TestDeletionResolvesAlerts(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var deleted atomic.Bool
 			cfg := twoAlertmanagers
-			cfg.Deleted = func(fsm.SpecKey) bool { return deleted.Load() }
+			cfg.Deleted = func(machine.SpecKey) bool { return deleted.Load() }
 			l := newLab(t, func(attempt) (*http.Response, error) { return answered(200) })
 			l.runWith("n1", cfg)
 			time.Sleep(time.Second)
@@ -132,7 +132,7 @@ func TestAddresses(t *testing.T) {
 }
 
 func TestDrillsAreToldOnRequest(t *testing.T) {
-	if c := (Config{Specs: []string{"spex-drill"}}); c.mutes(fsm.SpecKey{Namespace: "default", Name: "spex-drill", Version: 1}, "", time.Now()) {
+	if c := (Config{Specs: []string{"spex-drill"}}); c.mutes(machine.SpecKey{Namespace: "default", Name: "spex-drill", Version: 1}, "", time.Now()) {
 		t.Error("a drill is not told, although Specs names it")
 	}
 }

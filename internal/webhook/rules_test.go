@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/webhook/digest"
 	"github.com/spexio/spex/internal/webhook/format"
@@ -130,9 +130,9 @@ func TestAWhollyWithdrawnTopicIsNotToldAgain(t *testing.T) {
 // describing is a catalog in which every rule has a description.
 type describing struct{ Decisions }
 
-func (describing) DeletedSince(fsm.SpecKey, time.Time) bool { return false }
+func (describing) DeletedSince(machine.SpecKey, time.Time) bool { return false }
 
-func (describing) RuleTitle(key fsm.SpecKey, rule string) string {
+func (describing) RuleTitle(key machine.SpecKey, rule string) string {
 	return fmt.Sprintf("About %s of %s %d", rule, key.Name, key.Version)
 }
 

@@ -11,12 +11,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/storage/notes"
 	"github.com/spexio/spex/internal/webhook/digest"
 	"github.com/spexio/spex/internal/webhook/format"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -229,7 +230,7 @@ func (w *session) count(ctx context.Context, r *spexv1.Report, states releaseSta
 	untold := r.GetFinding().GetRevised() && (state == triage.Fixed || w.settling.mayBeUntold(r, now)) && !w.digest.Counted(r)
 	// A step from before the fix has arrived late.
 	old := state == triage.Fixed && r.GetKind() != typesv1.ReportKind_REPORT_KIND_WITHDRAWN
-	switch key := (fsm.SpecKey{Namespace: r.GetNamespace(), Name: r.GetSpec(), Version: r.GetSpecVersion()}); {
+	switch key := (machine.SpecKey{Namespace: r.GetNamespace(), Name: r.GetSpec(), Version: r.GetSpecVersion()}); {
 	case state == triage.Known, untold, old, w.cfg.mutes(key, "", r.GetTime().AsTime()):
 	case state == triage.Back && r.GetKind() != typesv1.ReportKind_REPORT_KIND_WITHDRAWN:
 		w.digest.TakeBack(r, decided, now)
@@ -244,7 +245,7 @@ func (w *session) forgetMuted() {
 	now := w.cfg.now()
 	if w.digest.Forget(func(t *statev1.Topic) bool {
 		seen := t.GetSeen()
-		key := fsm.SpecKey{Namespace: t.GetNamespace(), Name: t.GetSpec(), Version: seen.GetSpecVersion()}
+		key := machine.SpecKey{Namespace: t.GetNamespace(), Name: t.GetSpec(), Version: seen.GetSpecVersion()}
 		return w.cfg.mutes(key, seen.GetDeviationId(), time.Unix(0, seen.GetLastTime()))
 	}) {
 		w.keepWithin(now, keepEvery)
@@ -353,7 +354,7 @@ func (w *session) watchEnded(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	if fsm.ReasonOf(err) == typesv1.Reason_REASON_INVALID_ARGUMENT {
+	if refusal.ReasonOf(err) == typesv1.Reason_REASON_INVALID_ARGUMENT {
 		w.settling = newSettling(nil)
 		err = errors.Join(err, w.keep(ctx))
 	}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -51,10 +50,10 @@ func TestRollingUpgradeLeavesBackupsWorking(t *testing.T) {
 				t.Errorf("--keep 1 has left %v, %v", kept, err)
 			}
 			r := startCommand(t, old, os.Environ(), "backup", "verify", target).wait()
-			if level == fsm.FeatureLevel && r.code != 0 {
+			if level == feature.Newest && r.code != 0 {
 				t.Errorf("the released spex backup verify refuses a backup of its own level: %s%s", r.stdout, r.stderr)
 			}
-			if level < fsm.FeatureLevel && (strings.Contains(r.stdout, "is whole") || !strings.Contains(r.stderr, "use a later release")) {
+			if level < feature.Newest && (strings.Contains(r.stdout, "is whole") || !strings.Contains(r.stderr, "use a later release")) {
 				t.Errorf("the released spex backup verify does not ask for an upgrade: %s%s", r.stdout, r.stderr)
 			}
 			fresh := startServers(t, 1, "--shards", "1", "--replicas", "1")

@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 )
 
@@ -210,7 +209,7 @@ func (d *depot) takeOver(last string) result {
 	planted := map[string]uint64{"packed": 1}
 	d.label("3")
 	d.spex.replaceProgram(d.spex.nodes[0], binary)
-	d.await("the upgrade to finish", func() bool { return d.spex.featureLevel() == fsm.FeatureLevel })
+	d.await("the upgrade to finish", func() bool { return d.spex.featureLevel() == feature.Newest })
 
 	ingest := d.follow(binary)
 	d.set(last, "packed", "sent")

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 )
 
 // releasedBinaries is the environment variable with the programs of released versions, separated like
@@ -97,7 +97,7 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 	s := newServers(t, 3, "--shards", "4")
 	s.startRelease(old, holdUpgrades)
 	// A release that has the feature level of this build leaves nothing to hold or to finish.
-	sameLevel := s.featureLevel() == fsm.FeatureLevel
+	sameLevel := s.featureLevel() == feature.Newest
 	permits := startPermits(s)
 	tanks := startTanks(s, old)
 	diaries := startOldDiaries(s, permits.level)
@@ -152,7 +152,7 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 	}
 	restart(s.nodes[0], binary)
 	c := s.dial()
-	if _, err := c.ApplyYAML(t.Context(), "wallet.yaml", []byte(walletSpec)); errors.Is(err, client.ErrFeatureLevel) != (permits.level < fsm.LevelRules) {
+	if _, err := c.ApplyYAML(t.Context(), "wallet.yaml", []byte(walletSpec)); errors.Is(err, client.ErrFeatureLevel) != (permits.level < feature.Rules) {
 		t.Errorf("rules before the upgrade from level %d is finished: %v", permits.level, err)
 	}
 	underLoad(func() {

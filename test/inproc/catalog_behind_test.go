@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/server"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -145,7 +145,7 @@ func TestAListWithAnOldCatalogPassesNoGate(t *testing.T) {
 func gateCatalogs(gates *[3]gate) func(int, *server.Config) {
 	return func(node int, cfg *server.Config) {
 		cfg.Hooks.Group = func(g *shard.Config) {
-			if _, ok := g.Machine.(*fsm.Catalog); ok {
+			if _, ok := g.Machine.(*catalog.Catalog); ok {
 				g.Machine = gatedMachine{g.Machine, &gates[node], 0}
 			}
 		}
@@ -168,7 +168,7 @@ func TestARestartedNodeBeginsInstancesInTheNewestVersion(t *testing.T) {
 				var withVersion1 uint64
 				c := Start(t, Options{Nodes: 1, Shards: 1, Configure: func(_ int, cfg *server.Config) {
 					cfg.Hooks.Group = func(g *shard.Config) {
-						if _, ok := g.Machine.(*fsm.Catalog); ok {
+						if _, ok := g.Machine.(*catalog.Catalog); ok {
 							g.Machine = gatedMachine{g.Machine, &replay, withVersion1}
 						}
 					}

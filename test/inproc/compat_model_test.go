@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/storage/settings"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -212,7 +212,7 @@ var modelCases = []compatCase{
 	{name: "a retired version refuses new instances and answers retries", run: func(b *bench) {
 		b.define("R", oneEdge, nil)
 		first := b.init("R", "old", "ok", client.WithSpecVersion(1), client.WithRequestID("begins old"))
-		for n := range fsm.DefaultSpecVersions + 1 {
+		for n := range settings.DefaultSpecVersions + 1 {
 			b.define("R", oneEdge, func(s *typesv1.Specification) { s.TransitionTimeout = durationpb.New(time.Duration(n+1) * time.Hour) })
 		}
 		n := 0
@@ -228,7 +228,7 @@ var modelCases = []compatCase{
 		again := b.init("R", "old", "ok", client.WithSpecVersion(1), client.WithRequestID("begins old"))
 		b.want("retry", spaced(again.GetDuplicate(), again.GetIncarnation(), again.GetSpecVersion()), spaced(true, first.GetIncarnation(), 1))
 		b.want("the old instance takes a step", b.step("old", "a", "s1", "ok").GetSpecVersion(), 1)
-		b.want("newest", b.init("R", "new", "ok").GetSpecVersion(), fsm.DefaultSpecVersions+2)
+		b.want("newest", b.init("R", "new", "ok").GetSpecVersion(), settings.DefaultSpecVersions+2)
 	}},
 	{name: "a violation behind a harmless deviation is reported", run: func(b *bench) {
 		b.define("Hidden", "s0 -a-> s1; s1 -b-> s2", nil)

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/storage/settings"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -46,7 +46,7 @@ var versionCases = []compatCase{
 		b.want("seal", b.load("Back", "").GetSpecVersion(), 1)
 	}},
 	{name: "applying two specifications in turn creates only two versions", run: func(b *bench) {
-		for i := range 2 * fsm.DefaultSpecVersions {
+		for i := range 2 * settings.DefaultSpecVersions {
 			text, action := oldShop, "ship"
 			if i%2 == 1 {
 				text, action = newShop, "pack"
@@ -94,7 +94,7 @@ var versionCases = []compatCase{
 		timeout := func(n int) func(*typesv1.Specification) {
 			return func(s *typesv1.Specification) { s.TransitionTimeout = durationpb.New(time.Duration(n+1) * time.Hour) }
 		}
-		for n := range fsm.DefaultSpecVersions + 3 {
+		for n := range settings.DefaultSpecVersions + 3 {
 			b.apply("Retire", oneEdge, timeout(n))
 			b.apply("Retire", oneEdge, timeout(0)) // the first version stays recent
 		}
@@ -104,6 +104,6 @@ var versionCases = []compatCase{
 		})
 		b.want("in use", b.init("Retire", "r", "ok").GetSpecVersion(), 1)
 		b.want("asked for", b.init("Retire", "s", "ok", client.WithSpecVersion(1)).GetSpecVersion(), 1)
-		b.want("retired version applied again", describeApply(b.apply("Retire", oneEdge, timeout(1))), fmt.Sprintf("v%d after v1 changed=true restored=false LEARNING +[]0 -[]0 took 1", fsm.DefaultSpecVersions+4))
+		b.want("retired version applied again", describeApply(b.apply("Retire", oneEdge, timeout(1))), fmt.Sprintf("v%d after v1 changed=true restored=false LEARNING +[]0 -[]0 took 1", settings.DefaultSpecVersions+4))
 	}},
 }

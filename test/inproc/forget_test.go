@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/backup"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/storage/settings"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -28,7 +28,7 @@ func testADeletedSpecificationIsForgotten(t *testing.T) {
 		}
 	}
 	c := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 2, Configure: func(_ int, cfg *server.Config) {
-		cfg.Settings.RequestWindow = fsm.MinRequestWindow
+		cfg.Settings.RequestWindow = settings.MinRequestWindow
 	}})
 	cl := c.ClientWith(client.Options{NewRequestID: requestIDOfBubble})
 	applyCounter(t, cl, stops)
@@ -46,7 +46,7 @@ func testADeletedSpecificationIsForgotten(t *testing.T) {
 		_, _, err := cl.GetSpecification(ctx, "counter", 1)
 		return errors.Is(err, client.ErrSpecificationNotFound)
 	}
-	time.Sleep(fsm.MinRequestWindow - time.Minute)
+	time.Sleep(settings.MinRequestWindow - time.Minute)
 	if forgotten() {
 		t.Error("the version is gone, although a retry may still need it")
 	}

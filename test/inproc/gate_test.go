@@ -3,7 +3,7 @@ package inproc
 import (
 	"sync"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/shard"
 )
 
@@ -39,7 +39,7 @@ type gatedMachine struct {
 	after uint64
 }
 
-func (s gatedMachine) Apply(index uint64, data []byte) ([]fsm.Result, error) {
+func (s gatedMachine) Apply(index uint64, data []byte) ([]machine.Result, error) {
 	if index > s.after {
 		s.gate.pass()
 	}

@@ -18,9 +18,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/webhook"
 	"github.com/spexio/spex/internal/webhook/format"
@@ -34,7 +35,7 @@ func TestMemoryDoesNotGrowWithWhatIsFinished(t *testing.T) {
 	// noise is by how much the caches of a server differ between two moments.
 	const noise = 2 << 20
 	// traces is what a deleted specification leaves in lists whose limits are too high to reach here: the audit log, the steps
-	// that were notified last, and the notes of fsm.MaxDeletions.
+	// that were notified last, and the notes of catalog.MaxDeletions.
 	const traces = 1500
 	for _, c := range []struct {
 		name string
@@ -82,7 +83,7 @@ func startHeapServer(t *testing.T) *heapServer {
 	})
 	h.cluster = Start(t, Options{Nodes: 1, Replicas: 1, Shards: 2, Configure: func(_ int, cfg *server.Config) {
 		cfg.InstanceCacheBytes, cfg.Metrics = 3<<20, h.metrics
-		cfg.Settings = fsm.Settings{ReportRetention: 100, RequestWindow: fsm.MinRequestWindow}
+		cfg.Settings = settings.Settings{ReportRetention: 100, RequestWindow: settings.MinRequestWindow}
 		cfg.Notify = webhook.Config{URL: "http://receiver.test/hook", Format: format.CloudEvents, Transport: taken}
 	}})
 	h.main = h.cluster.ClientWith(client.Options{NewRequestID: requestIDOfBubble})
@@ -103,7 +104,7 @@ func (h *heapServer) fillLogCache() {
 
 // liveHeap waits until the server has forgotten all that it may, and returns the bytes of the live heap.
 func (h *heapServer) liveHeap() int {
-	time.Sleep(fsm.MinRequestWindow + time.Minute)
+	time.Sleep(settings.MinRequestWindow + time.Minute)
 	_, err := h.metrics.Gather()
 	h.must(err)
 	h.cluster.Server(0).Node().Workflows()
@@ -218,7 +219,7 @@ func (h *heapServer) abandonNamespaces(from, to int) {
 // endSources has each source keep a memo and a watermark, report a loan, and end. The namespace has all the memos that it may have.
 func (h *heapServer) endSources(from, to int) {
 	if from == 0 {
-		together(0, fsm.MaxMemos, func(i int) { h.keepMemo(fmt.Sprint("earlier-", i)) })
+		together(0, catalog.MaxMemos, func(i int) { h.keepMemo(fmt.Sprint("earlier-", i)) })
 	}
 	together(from, to, func(i int) {
 		ctx, source := h.t.Context(), fmt.Sprint("import-", i)

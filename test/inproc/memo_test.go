@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -29,7 +29,7 @@ func TestAMemoIsForTheWritersOfItsSpecifications(t *testing.T) {
 		}
 		limited := callctx.WithLimits(ctx, callctx.Limits{"default": {"order"}})
 		_, err := node.SetMemo(limited, memo(3, "order"))
-		if refusal, ok := errors.AsType[*fsm.Error](err); !ok || refusal.Reason != typesv1.Reason_REASON_PERMISSION_DENIED {
+		if refusal, ok := errors.AsType[*refusal.Error](err); !ok || refusal.Reason != typesv1.Reason_REASON_PERMISSION_DENIED {
 			t.Errorf("the writer of one specification replaces it: %v", err)
 		}
 		if resp, err := node.ListMemos(limited, &spexv1.ListMemosRequest{Namespace: "default", Source: "shop"}); err != nil || len(resp.GetMemos()) > 0 {
@@ -37,7 +37,7 @@ func TestAMemoIsForTheWritersOfItsSpecifications(t *testing.T) {
 		}
 		foreign := &spexv1.SourceRecords{Counts: []*spexv1.RecordCount{{Spec: "invoice", Reason: "rival_column", Count: 1}}}
 		_, err = node.SetWatermark(limited, &spexv1.SetWatermarkRequest{Namespace: "default", Source: "shop", Records: foreign})
-		if refusal, ok := errors.AsType[*fsm.Error](err); !ok || refusal.Reason != typesv1.Reason_REASON_PERMISSION_DENIED {
+		if refusal, ok := errors.AsType[*refusal.Error](err); !ok || refusal.Reason != typesv1.Reason_REASON_PERMISSION_DENIED {
 			t.Errorf("the writer of one specification counts records of another: %v", err)
 		}
 		for _, specs := range [][]string{{"order"}, nil} {

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/tally"
@@ -249,38 +249,38 @@ func testNodesCountEachStepOnce(t *testing.T) {
 	c := Start(t, Options{Shards: 2})
 	cl, s, name := c.Client(), impatientWalk(), tally.Spec{Namespace: "default", Name: "walk"}
 	s.TransitionTimeout = durationpb.New(5 * time.Second)
-	check := func(when string, want fsm.Activity, last int64) {
+	check := func(when string, want judge.Activity, last int64) {
 		t.Helper()
 		time.Sleep(10 * time.Second)
-		var sum fsm.Activity
+		var sum judge.Activity
 		for node := range 3 {
 			n, ok := c.Server(node).Node().Workflows()[name]
 			if !ok || n.LastStep != last {
 				t.Errorf("%s: node %d has %+v, %t, want the last step at %d", when, node, n, ok, last)
 			}
-			sum = fsm.Activity{OK: sum.OK + n.OK, Forbidden: sum.Forbidden + n.Forbidden, Timeouts: sum.Timeouts + n.Timeouts, Held: sum.Held + n.Held, Lost: sum.Lost + n.Lost}
+			sum = judge.Activity{OK: sum.OK + n.OK, Forbidden: sum.Forbidden + n.Forbidden, Timeouts: sum.Timeouts + n.Timeouts, Held: sum.Held + n.Held, Lost: sum.Lost + n.Lost}
 		}
 		if sum != want {
 			t.Errorf("%s: counted %+v, want %+v", when, sum, want)
 		}
 	}
 	apply(t, cl, s)
-	check("before any step", fsm.Activity{}, 0)
+	check("before any step", judge.Activity{}, 0)
 	mustInit(t, cl, "walk", "a")
 	time.Sleep(6 * time.Second) // a step that is lost before the timeout would explain it
 	step(t, cl, "a", "toss", "", client.WithAfter("never"))
-	check("a lost step", fsm.Activity{OK: 1, Timeouts: 1, Held: 1, Lost: 1}, history(t, cl, "a")[0].GetTime().AsTime().UnixNano())
+	check("a lost step", judge.Activity{OK: 1, Timeouts: 1, Held: 1, Lost: 1}, history(t, cl, "a")[0].GetTime().AsTime().UnixNano())
 	for range 2 {
 		step(t, cl, "a", "hop", "right", client.WithRequestID("twice"))
 	}
 	last := history(t, cl, "a")[1].GetTime().AsTime().UnixNano()
-	check("a forbidden step", fsm.Activity{OK: 1, Forbidden: 1, Timeouts: 2, Held: 1, Lost: 1}, last)
+	check("a forbidden step", judge.Activity{OK: 1, Forbidden: 1, Timeouts: 2, Held: 1, Lost: 1}, last)
 	for node := range 3 {
 		c.Kill(node)
 		c.Relaunch(node)
 		c.AwaitReady(node)
 	}
-	check("after restarts", fsm.Activity{}, last)
+	check("after restarts", judge.Activity{}, last)
 	if _, err := c.Client(0).DeleteSpecification(testContext(t), "walk"); err != nil {
 		t.Fatal(err)
 	}
@@ -288,7 +288,7 @@ func testNodesCountEachStepOnce(t *testing.T) {
 		t.Errorf("a deleted specification has %+v", n)
 	}
 	apply(t, c.Client(0), s)
-	check("applied again", fsm.Activity{}, 0)
+	check("applied again", judge.Activity{}, 0)
 }
 
 // An acknowledged version is the one with which every node begins instances. A silent node delays the call only briefly.

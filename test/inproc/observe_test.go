@@ -10,9 +10,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/backup"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/storage/settings"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard"
@@ -86,7 +87,7 @@ func TestPositionsSurviveARestore(t *testing.T) { inBubble(t, testPositionsSurvi
 
 func testPositionsSurviveARestore(t *testing.T) {
 	old := Start(t, Options{Nodes: 1, Shards: 1, Replicas: 1})
-	cl, window := old.Client(), fsm.MinRequestWindow
+	cl, window := old.Client(), settings.MinRequestWindow
 	if _, err := cl.ChangeSettings(testContext(t), client.SettingsChange{RequestWindow: &window}); err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +141,7 @@ func testNoAdoptionIsRefusedByACatalogThatIsBehind(t *testing.T) {
 	var gates [3]gate
 	c := Start(t, Options{Shards: 3, Configure: func(node int, cfg *server.Config) {
 		cfg.Hooks.Group = func(g *shard.Config) {
-			if _, ok := g.Machine.(*fsm.Catalog); ok {
+			if _, ok := g.Machine.(*catalog.Catalog); ok {
 				g.Machine = gatedMachine{g.Machine, &gates[node], 0}
 			}
 		}

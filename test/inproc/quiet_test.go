@@ -11,7 +11,7 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/internal/drill"
 )
 
@@ -54,7 +54,7 @@ func testDrillLeavesNothing(t *testing.T) {
 		t.Errorf("the receiver got %+v", events)
 	}
 	for name, n := range c.Server(0).Node().Workflows() {
-		if n.Activity != (fsm.Activity{}) {
+		if n.Activity != (judge.Activity{}) {
 			t.Errorf("the metrics of %q have %+v", name, n)
 		}
 	}

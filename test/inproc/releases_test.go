@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -153,11 +153,11 @@ func testAManagerOutlivesItsVersion(t *testing.T) {
 		t.Errorf("a mocked instance got %v, %v", resp, err)
 	}
 
-	for n := range fsm.DefaultSpecVersions {
+	for n := range settings.DefaultSpecVersions {
 		other.change = func(s *typesv1.Specification) { s.TransitionTimeout = durationpb.New(time.Duration(n+1) * time.Hour) }
 		other.apply(t, "shop")
 	}
-	newest := uint64(fsm.DefaultSpecVersions + 2)
+	newest := uint64(settings.DefaultSpecVersions + 2)
 	Eventually(t, "the first version to be retired", func() bool {
 		_, err := c.Client().Init(testContext(t), "shop", requestID(), client.WithSpecVersion(1))
 		return errors.Is(err, client.ErrSpecificationNotFound)

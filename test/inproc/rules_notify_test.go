@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/tally"
 )
@@ -57,9 +57,9 @@ rules:
 	leaders := 0
 	for node := range 3 {
 		n := c.Server(node).Node().Workflows()[tally.Spec{Namespace: "default", Name: "order"}]
-		want := map[string]fsm.RuleActivity{"small": {}, "soon": {}}
+		want := map[string]judge.RuleActivity{"small": {}, "soon": {}}
 		if n.WithdrawnTimeouts == 1 {
-			leaders, want = leaders+1, map[string]fsm.RuleActivity{"small": {Broken: 1, Unchecked: 1}, "soon": {Passed: 1, Overdue: 1, Withdrawn: 1}}
+			leaders, want = leaders+1, map[string]judge.RuleActivity{"small": {Broken: 1, Unchecked: 1}, "soon": {Passed: 1, Overdue: 1, Withdrawn: 1}}
 		}
 		if !maps.Equal(n.Rules, want) {
 			t.Errorf("node %d has counted %+v, want %+v", node, n, want)

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/backup"
 	"github.com/spexio/spex/internal/server"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -82,7 +82,7 @@ func TestARestartWaitsForTheCatalog(t *testing.T) {
 		defer open()
 		node := c.Launch(0)
 		time.Sleep(10 * time.Second)
-		if node.Node().ClusterID() == "" || !node.Node().SpecDeleted(fsm.SpecKey{Namespace: "default", Name: "brief"}) {
+		if node.Node().ClusterID() == "" || !node.Node().SpecDeleted(machine.SpecKey{Namespace: "default", Name: "brief"}) {
 			t.Fatal("the catalog is not at its first snapshot: the test has checked nothing")
 		}
 		open()

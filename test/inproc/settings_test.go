@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/storage/settings"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -26,20 +26,20 @@ func testSettingsOfARunningCluster(t *testing.T) {
 	// one, and another test may have created one with a clock that is years ahead.
 	mustInit(t, cl, "walk", "old", client.WithRequestID("begin"))
 
-	window, one := fsm.MinRequestWindow, uint64(1)
+	window, one := settings.MinRequestWindow, uint64(1)
 	resp, err := cl.ChangeSettings(ctx, client.SettingsChange{RequestWindow: &window, SpecVersions: &one})
-	if err != nil || !resp.GetChanged() || resp.GetSettings().GetRequestWindow().AsDuration() != window || resp.GetSettings().GetTombstones() != fsm.DefaultTombstones {
+	if err != nil || !resp.GetChanged() || resp.GetSettings().GetRequestWindow().AsDuration() != window || resp.GetSettings().GetTombstones() != settings.DefaultTombstones {
 		t.Fatalf("%v, %v", resp, err)
 	}
 	for node := range 3 {
 		got, err := c.Client(node).Settings(ctx)
-		if err != nil || got.GetSettings().GetSpecVersions() != 1 || got.GetDefaults().GetSpecVersions() != fsm.DefaultSpecVersions {
+		if err != nil || got.GetSettings().GetSpecVersions() != 1 || got.GetDefaults().GetSpecVersions() != settings.DefaultSpecVersions {
 			t.Fatalf("node %d: %v, %v", node, got, err)
 		}
 		Eventually(t, "the replicas to follow the settings", func() bool {
 			lab.mu.Lock()
 			defer lab.mu.Unlock()
-			return lab.machines[node].Follows(fsm.Settings{RequestWindow: window})
+			return lab.machines[node].Follows(settings.Settings{RequestWindow: window})
 		})
 	}
 	var e *client.Error

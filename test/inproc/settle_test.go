@@ -12,11 +12,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/backup"
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/storage/settings"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -215,7 +215,7 @@ func TestFindingsWaitThroughTheRetirementOfTheirVersion(t *testing.T) {
 		}
 		pack := d.sendsUnpacked("queued")
 		d.did("heavy", time.Now().Add(-6*time.Second), "begin", "pack", "send", "bill")
-		for n := range fsm.DefaultSpecVersions {
+		for n := range settings.DefaultSpecVersions {
 			newer := fmt.Sprintf("%stransition_timeout: %dh\n", parcelSpec, n+1)
 			if _, err := d.cl.ApplyYAML(testContext(d), "parcel.yaml", []byte(newer)); err != nil {
 				d.Fatal(err)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -54,7 +54,7 @@ func TestSpecificationsCountTheDeviationsThatStand(t *testing.T) {
 		d.wantCounted("after all steps of one are withdrawn", 3)
 		reject("wrap", "wrong")
 		d.wantCounted("after a rejection", 2)
-		for n := range fsm.MaxModelEvents {
+		for n := range catalog.MaxModelEvents {
 			reject("fold", fmt.Sprint("wrong ", n))
 		}
 		d.wantCounted("after that rejection has left the history", 1)

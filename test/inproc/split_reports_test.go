@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -55,7 +55,7 @@ func testReportsAndSumsAcrossSplits(t *testing.T) {
 	s.Cluster = Start(t, Options{Shards: 1, Configure: func(node int, cfg *server.Config) {
 		s.hook.configure(node, cfg)
 		cfg.Hooks.Group = func(g *shard.Config) {
-			if _, ok := g.Machine.(*fsm.Catalog); ok {
+			if _, ok := g.Machine.(*catalog.Catalog); ok {
 				g.Machine = gatedMachine{g.Machine, &s.gates[node], 0}
 			}
 		}

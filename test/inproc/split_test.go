@@ -12,9 +12,9 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -356,7 +356,7 @@ func testChildServesBeforeTheCatalogKnowsIt(t *testing.T) {
 	for node := range 3 {
 		remove.ExpectedVoters = append(remove.ExpectedVoters, c.Server(node).NodeID())
 	}
-	if _, err := c.Server(leader).Node().ChangeMembership(ctx, remove); fsm.ReasonOf(err) != typesv1.Reason_REASON_PLACEMENT_CHANGED {
+	if _, err := c.Server(leader).Node().ChangeMembership(ctx, remove); refusal.ReasonOf(err) != typesv1.Reason_REASON_PLACEMENT_CHANGED {
 		t.Fatalf("a change of the parent's members during the split: %v", err)
 	}
 	for _, id := range []string{moved, slow, observed} {

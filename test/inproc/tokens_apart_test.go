@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/server"
@@ -99,13 +99,13 @@ func TestATokenDisplacesNoMemoOfAnotherSpecification(t *testing.T) {
 		}
 		keep(loans, "loan", 0)
 		time.Sleep(time.Second)
-		for key := range fsm.MaxMemos + 1 {
+		for key := range catalog.MaxMemos + 1 {
 			keep(carts, "cart", key)
 		}
 		if memos, err := loans.ListMemos(t.Context(), "loans"); err != nil || len(memos) != 1 {
 			t.Errorf("loan has %d memos: %v", len(memos), err)
 		}
-		if memos, err := carts.ListMemos(t.Context(), "carts"); err != nil || len(memos) != fsm.MaxMemos {
+		if memos, err := carts.ListMemos(t.Context(), "carts"); err != nil || len(memos) != catalog.MaxMemos {
 			t.Errorf("cart has %d memos: %v", len(memos), err)
 		}
 	})

@@ -11,11 +11,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/testkit/bare"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -28,11 +32,11 @@ type machines struct {
 	dice  dice
 	clock time.Time
 
-	catalog      *fsm.Catalog
+	catalog      *catalog.Catalog
 	catalogIndex uint64
 	// groups has the shard with the id 1 first.
 	groups []*group
-	newest map[string]fsm.SpecKey
+	newest map[string]machine.SpecKey
 	// reports counts those of all shards so far, by specification. erased has the identifiers that no state may have.
 	reports map[string]counts
 	erased  []string
@@ -48,22 +52,22 @@ type machines struct {
 type group struct {
 	leader, follower *fsm.Shard
 	index            uint64
-	slots            fsm.Slots
+	slots            machine.Slots
 	// read is the last report that was counted.
 	read uint64
 }
 
 func newMachines(t testing.TB, d dice) *machines {
-	m := &machines{TB: t, dice: d, clock: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), newest: map[string]fsm.SpecKey{}, reports: map[string]counts{}}
+	m := &machines{TB: t, dice: d, clock: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), newest: map[string]machine.SpecKey{}, reports: map[string]counts{}}
 	m.form(1)
 	return m
 }
 
 // form makes an empty cluster.
 func (m *machines) form(shards int) {
-	form, err := bare.Form(fmt.Sprint("c", m.dice.Uint32()), shards, fsm.FeatureLevel)
+	form, err := bare.Form(fmt.Sprint("c", m.dice.Uint32()), shards, feature.Newest)
 	m.must(err)
-	m.catalog, m.catalogIndex, m.groups = fsm.NewCatalog(), 0, nil
+	m.catalog, m.catalogIndex, m.groups = catalog.New(), 0, nil
 	m.value(m.toCatalog(form))
 	for _, slots := range m.catalog.Layout().Slots {
 		g := &group{leader: fsm.NewShard(), follower: fsm.NewShard(), slots: slots}
@@ -79,7 +83,7 @@ func (m *machines) must(err error) {
 	}
 }
 
-func (m *machines) value(res fsm.Result) any {
+func (m *machines) value(res machine.Result) any {
 	m.Helper()
 	if res.Err != nil {
 		m.Fatalf("refused: %v", res.Err)
@@ -88,18 +92,18 @@ func (m *machines) value(res fsm.Result) any {
 }
 
 func (m *machines) entry(cmds []*statev1.Command) []byte {
-	data, err := proto.Marshal(&statev1.Entry{FeatureLevel: fsm.FeatureLevel, TimeUnixNano: m.clock.UnixNano(), Commands: cmds})
+	data, err := proto.Marshal(&statev1.Entry{FeatureLevel: feature.Newest, TimeUnixNano: m.clock.UnixNano(), Commands: cmds})
 	m.must(err)
 	return data
 }
 
 func (m *machines) payload(content proto.Message) *statev1.Payload {
-	p, _, err := fsm.NewPayload(content)
+	p, _, err := machine.NewPayload(content)
 	m.must(err)
 	return p
 }
 
-func (m *machines) toCatalog(cmd *statev1.Command) fsm.Result {
+func (m *machines) toCatalog(cmd *statev1.Command) machine.Result {
 	m.catalogIndex++
 	results, err := m.catalog.Apply(m.catalogIndex, m.entry([]*statev1.Command{cmd}))
 	m.must(err)
@@ -107,7 +111,7 @@ func (m *machines) toCatalog(cmd *statev1.Command) fsm.Result {
 }
 
 // propose applies one entry to both replicas, and counts its reports.
-func (m *machines) propose(g *group, cmds ...*statev1.Command) []fsm.Result {
+func (m *machines) propose(g *group, cmds ...*statev1.Command) []machine.Result {
 	g.index++
 	data := m.entry(cmds)
 	results, err := g.leader.Apply(g.index, data)
@@ -115,7 +119,7 @@ func (m *machines) propose(g *group, cmds ...*statev1.Command) []fsm.Result {
 	_, err = g.follower.ApplyUnread(g.index, data)
 	m.must(err)
 	for g.read < g.leader.LastReport() {
-		page := g.leader.Reports(g.read, fsm.ReportFilter{}, 1000).Reports
+		page := g.leader.Reports(g.read, reports.Filter{}, 1000).Reports
 		if len(page) == 0 {
 			break
 		}
@@ -160,7 +164,7 @@ func (m *machines) countReport(r *statev1.ReportRecord) {
 }
 
 func (m *machines) groupOf(id string) *group {
-	return m.groups[slices.IndexFunc(m.groups, func(g *group) bool { return g.slots.Owns(fsm.Key{Namespace: namespace, ID: id}) })]
+	return m.groups[slices.IndexFunc(m.groups, func(g *group) bool { return g.slots.Owns(machine.Key{Namespace: namespace, ID: id}) })]
 }
 
 func (m *machines) now() time.Time { return m.clock }
@@ -199,14 +203,14 @@ func (m *machines) apply(def *typesv1.Specification) {
 		Namespace: namespace, Name: name, Payload: m.payload(&statev1.Introduction{Specification: def, FromVersion: m.newest[name].Version}),
 	}
 	res := m.value(m.toCatalog(&statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: introduction}}))
-	m.newest[name] = fsm.SpecKey{Namespace: namespace, Name: name, Version: res.(*fsm.CatalogResult).Version}
+	m.newest[name] = machine.SpecKey{Namespace: namespace, Name: name, Version: res.(*catalog.Result).Version}
 	if m.reports[name] == nil {
 		m.reports[name] = counts{}
 	}
 }
 
 // install gives a shard the newest version of a specification, and returns that.
-func (m *machines) install(g *group, name string) fsm.SpecKey {
+func (m *machines) install(g *group, name string) machine.SpecKey {
 	key := m.newest[name]
 	onShard, _ := g.leader.Spec(key)
 	onShard.Key = key
@@ -245,7 +249,7 @@ func (m *machines) send(batch []*message) {
 	}
 }
 
-func commandOf(m *message, spec fsm.SpecKey) *statev1.Command {
+func commandOf(m *message, spec machine.SpecKey) *statev1.Command {
 	cmd := api.StepCommand(m.request, nil)
 	step := cmd.GetStep()
 	step.Stamp = stampOf(step)
@@ -260,7 +264,7 @@ func commandOf(m *message, spec fsm.SpecKey) *statev1.Command {
 }
 
 func (m *machines) read(id string) (*spexv1.Instance, []*spexv1.Step) {
-	v, ok := m.groupOf(id).leader.Instance(fsm.Key{Namespace: namespace, ID: id})
+	v, ok := m.groupOf(id).leader.Instance(machine.Key{Namespace: namespace, ID: id})
 	if !ok {
 		m.Fatalf("%s does not exist", id)
 	}
@@ -294,7 +298,7 @@ func (m *machines) counts(spec string) (counts, []string) {
 			sum.add(d.Consequences.GetCount(), listed, consequence+" "+nameOf(d.Transition))
 			sum.subtract(d.WithdrawnConsequences, listed, consequence+" "+nameOf(d.Transition))
 		}
-		for _, t := range g.leader.Tallies(fsm.SpecKey{Namespace: namespace, Name: spec, Version: 1}, false, m.clock) {
+		for _, t := range g.leader.Tallies(machine.SpecKey{Namespace: namespace, Name: spec, Version: 1}, false, m.clock) {
 			sum.add(t.GetCount(), tallied, transitionName(t.GetTransition()))
 			sum.subtract(t.GetWithdrawn(), tallied, transitionName(t.GetTransition()))
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/backup"
 	"github.com/spexio/spex/internal/testkit/bare"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -35,7 +36,7 @@ func (m *machines) split() {
 		Parent: uint32(slices.Index(m.groups, parent) + 1), Child: uint32(len(m.groups) + 1), ParentFirst: parent.slots.First, First: at, End: parent.slots.End,
 	}
 	m.value(m.propose(parent, &statev1.Command{Kind: &statev1.Command_SplitShard{SplitShard: split}})[0])
-	child := &group{leader: m.copyOf(parent.leader), follower: m.copyOf(parent.follower), index: parent.index, slots: fsm.ChildSlots(split)}
+	child := &group{leader: m.copyOf(parent.leader), follower: m.copyOf(parent.follower), index: parent.index, slots: machine.ChildSlots(split)}
 	child.follower.SetCacheBytes(0)
 	m.must(parent.leader.Divide(split.Parent))
 	m.must(parent.follower.Divide(split.Parent))
@@ -81,7 +82,7 @@ func (m *machines) forBackups() *bare.Cluster {
 	return &bare.Cluster{
 		Catalog: m.catalog, Shards: len(m.groups), Now: m.clock,
 		Leader: func(shard uint32) *fsm.Shard { return m.groups[shard-1].leader },
-		Propose: func(shard uint32, cmd *statev1.Command) fsm.Result {
+		Propose: func(shard uint32, cmd *statev1.Command) machine.Result {
 			if shard == 0 {
 				return m.toCatalog(cmd)
 			}

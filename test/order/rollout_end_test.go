@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/spec/rollout"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -193,7 +194,7 @@ func (d *deployment) tell(words []string, at int64) {
 }
 
 func (d *deployment) view() *fsm.InstanceView {
-	v, ok := d.groupOf(loan).leader.Instance(fsm.Key{Namespace: namespace, ID: loan})
+	v, ok := d.groupOf(loan).leader.Instance(machine.Key{Namespace: namespace, ID: loan})
 	if !ok || v.Spec != d.newest[loan] {
 		d.Fatal("the newest version does not have the instance")
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
@@ -66,7 +67,7 @@ func newWalletPlay(t *testing.T, d dice, by teller, seen coverage) *walletPlay {
 	return &walletPlay{play: newPlay(t, d, m, seen), telling: drawTelling(d, by, m.now()), machines: m}
 }
 
-func (p *walletPlay) key() fsm.Key { return fsm.Key{Namespace: namespace, ID: p.story.id} }
+func (p *walletPlay) key() machine.Key { return machine.Key{Namespace: namespace, ID: p.story.id} }
 
 func (p *walletPlay) shard() *fsm.Shard { return p.machines.groupOf(p.story.id).leader }
 
@@ -236,7 +237,7 @@ func (p *walletPlay) judgeCounts(got verdict) {
 func (p *walletPlay) tryRenamedRules() {
 	m := p.machines
 	def := walletVersion(p, p.teller == byLearner, p.versions+1, p.names+1)
-	trial, err := m.catalog.Try(namespace, &statev1.Introduction{Specification: def, FromVersion: m.newest["wallet"].Version})
+	trial, err := fsm.NewDryRun(m.catalog, namespace, &statev1.Introduction{Specification: def, FromVersion: m.newest["wallet"].Version})
 	m.must(err)
 	trial.Stop = func() bool { return false }
 	v, _ := p.shard().Instance(p.key())

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
@@ -79,7 +79,7 @@ func TestErrorsAreWholeOverHTTP(t *testing.T) {
 	f := newFake()
 	h := start(t, f, transport.APIOptions{}, httpapi.Config{})
 	long := strings.Repeat("because ", 3000)
-	f.set(func() { f.fail = fsm.Errorf(typesv1.Reason_REASON_MODEL_NOT_EQUIVALENT, "%s", long) })
+	f.set(func() { f.fail = refusal.Errorf(typesv1.Reason_REASON_MODEL_NOT_EQUIVALENT, "%s", long) })
 	if st := h.do("GET", "/v1/namespaces/default/instances/x", "").refused(t); st.Message != long {
 		t.Errorf("%d of %d bytes arrive", len(st.Message), len(long))
 	}
@@ -89,7 +89,7 @@ func TestErrorsAreWholeOverHTTP(t *testing.T) {
 // another status if it may have been applied.
 func TestUnknownOutcomeOverHTTP(t *testing.T) {
 	f := newFake()
-	f.fail = &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: "the leader is gone"}
+	f.fail = &refusal.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: "the leader is gone"}
 	h := start(t, f, transport.APIOptions{}, httpapi.Config{})
 	for body, want := range map[string]int{`{"id":"x","spec":"order"}`: http.StatusConflict, `{"id":"x","spec":"order","request_id":"payment-1"}`: http.StatusServiceUnavailable} {
 		if a := h.do("POST", "/v1/namespaces/default/instances", body); a.status != want {

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/transport"
@@ -87,7 +87,7 @@ func TestReasonsHaveTheirStatus(t *testing.T) {
 			continue
 		}
 		f.set(func() {
-			f.fail = &fsm.Error{Reason: typesv1.Reason(n), Message: "because of " + name, NotApplied: true, CurrentSeq: 41}
+			f.fail = &refusal.Error{Reason: typesv1.Reason(n), Message: "because of " + name, NotApplied: true, CurrentSeq: 41}
 		})
 		a := h.do("GET", "/v1/namespaces/default/instances/x", "")
 		st := a.refused(t)

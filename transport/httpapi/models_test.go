@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/transport"
@@ -105,7 +105,7 @@ func TestImportsSealAsTheCommandDoes(t *testing.T) {
 
 	f.set(func() {
 		f.mode = learning
-		f.sealFails = &fsm.Error{Reason: typesv1.Reason_REASON_SEAL_ABORTED, Message: "shard 2 does not answer", NotApplied: true}
+		f.sealFails = &refusal.Error{Reason: typesv1.Reason_REASON_SEAL_ABORTED, Message: "shard 2 does not answer", NotApplied: true}
 	})
 	a := h.do("POST", "/v1/namespaces/team/models/order/import", closed)
 	st := a.refused(t)

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -51,7 +51,7 @@ type loggedStep struct {
 
 // repetitions counts how often a step was repeated since the last log line about the step.
 type repetitions struct {
-	last  fsm.StepRef // the newest step with this transition
+	last  machine.StepRef // the newest step with this transition
 	count int
 	// conformance and reason are those of the step that was logged.
 	conformance, reason string
@@ -114,7 +114,7 @@ func (l *Log) Take(reports []*statev1.ReportRecord, explain func(*statev1.Report
 		if r.GetAlsoDeviation() {
 			continue
 		}
-		key, ref, reason := keyOf(r), fsm.StepRefOf(r.GetStep()), r.GetJudgement().GetReason()
+		key, ref, reason := keyOf(r), machine.StepRefOf(r.GetStep()), r.GetJudgement().GetReason()
 		seen := l.logged[key]
 		// A transition that was harmless gets another line if it is judged differently now.
 		if seen != nil && (seen.conformance == conformance.Forbidden || seen.reason == reason && r.GetRunViolation() == nil) {
@@ -140,7 +140,7 @@ func (l *Log) Take(reports []*statev1.ReportRecord, explain func(*statev1.Report
 }
 
 // countLocked counts a step, and reports whether it is the first of its key and has room for a line.
-func (l *Log) countLocked(key loggedStep, ref fsm.StepRef) bool {
+func (l *Log) countLocked(key loggedStep, ref machine.StepRef) bool {
 	if seen := l.logged[key]; seen != nil {
 		seen.last = ref
 		seen.count++

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -19,7 +19,7 @@ func TestDeviationsAreLoggedOnce(t *testing.T) {
 	l := New(slog.New(slog.NewTextHandler(&out, nil)))
 	report := func(id, action string, allowed bool) {
 		l.Report(&statev1.ReportRecord{
-			Spec: &statev1.SpecKey{Namespace: "default", Name: "order"}, Step: fsm.StepRef{Key: fsm.Key{ID: id}, Seq: 2}.Proto(),
+			Spec: &statev1.SpecKey{Namespace: "default", Name: "order"}, Step: machine.StepRef{Key: machine.Key{ID: id}, Seq: 2}.Proto(),
 			Transition: &typesv1.Transition{From: "new", Action: action, To: "shipped"},
 		}, allowed, "because")
 	}
@@ -65,7 +65,7 @@ func newLab() *lab {
 
 func (l *lab) take(spec, to, conformance string, r *statev1.ReportRecord) {
 	l.taken++
-	r.Spec, r.Step, r.Transition = &statev1.SpecKey{Name: spec}, fsm.StepRef{Seq: uint64(l.taken)}.Proto(), &typesv1.Transition{From: "a", Action: "go", To: to}
+	r.Spec, r.Step, r.Transition = &statev1.SpecKey{Name: spec}, machine.StepRef{Seq: uint64(l.taken)}.Proto(), &typesv1.Transition{From: "a", Action: "go", To: to}
 	l.Take([]*statev1.ReportRecord{r}, func(*statev1.ReportRecord) (string, string) {
 		l.explained++
 		return conformance, "because"

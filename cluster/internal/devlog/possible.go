@@ -3,7 +3,7 @@ package devlog
 import (
 	"strings"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -13,7 +13,7 @@ type possibleKey struct{ kind, reason string }
 
 // takePossibleLocked logs the first instance that gets a possible deviation, and counts the others.
 func (l *Log) takePossibleLocked(r *statev1.ReportRecord) {
-	p, ref := r.GetPossible(), fsm.StepRefOf(r.GetStep())
+	p, ref := r.GetPossible(), machine.StepRefOf(r.GetStep())
 	key := loggedStep{
 		specName:   specName{r.GetSpec().GetNamespace(), r.GetSpec().GetName()},
 		transition: transitionOf(p.GetTransition()),

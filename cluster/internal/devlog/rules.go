@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -23,7 +23,7 @@ var findingLines = map[typesv1.ReportKind]struct {
 // takeFindingLocked logs the first finding of a kind for a rule, and counts the others. The line has no explanation: that
 // quotes the data of steps, and no erasure reaches the log.
 func (l *Log) takeFindingLocked(r *statev1.ReportRecord) {
-	f, line, ref := r.GetFinding(), findingLines[r.GetKind()], fsm.StepRefOf(r.GetStep())
+	f, line, ref := r.GetFinding(), findingLines[r.GetKind()], machine.StepRefOf(r.GetStep())
 	if f.GetRule() == "" {
 		return // timeouts are not logged
 	}

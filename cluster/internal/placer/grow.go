@@ -8,7 +8,8 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -25,7 +26,7 @@ type calm struct {
 }
 
 // AdviseShards returns nil if the cluster has enough shards for its nodes, or is getting more.
-func AdviseShards(catalog *fsm.Catalog, state plan.State) *spexv1.ShardAdvice {
+func AdviseShards(catalog *catalog.Catalog, state plan.State) *spexv1.ShardAdvice {
 	layout := catalog.Layout()
 	if int(layout.Wanted) > len(layout.Slots) {
 		return nil
@@ -54,7 +55,7 @@ func (p *Placer) growth(state plan.State, before calm) (shards uint32, wait stri
 	var ids []string
 	for _, node := range p.node.Catalog.Nodes() {
 		ids = append(ids, node.GetId())
-		if node.GetVersion() != p.node.Self.GetVersion() || node.GetFeatureLevel() != fsm.FeatureLevel {
+		if node.GetVersion() != p.node.Self.GetVersion() || node.GetFeatureLevel() != feature.Newest {
 			unrest = "the nodes run different releases"
 		}
 	}

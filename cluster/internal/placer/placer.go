@@ -12,8 +12,9 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/sys/failpoint"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -33,7 +34,7 @@ type Node struct {
 	// Budget bounds how long a round waits for a split.
 	Budget time.Duration
 	// Catalog is the node's replica, and Leading returns the term in which the node leads it.
-	Catalog *fsm.Catalog
+	Catalog *catalog.Catalog
 	Leading func() (term uint64, leading bool)
 	// Propose proposes a command to the catalog if this node leads it, and Await waits for a state of the catalog.
 	Propose func(context.Context, *statev1.Command) (*peerv1.ProposeResponse, error)
@@ -198,7 +199,7 @@ func (p *Placer) proposeToCatalog(ctx context.Context, cmd *statev1.Command) err
 		return err
 	}
 	if d := resp.GetError(); d != nil {
-		return fsm.ErrorFromDetail(d)
+		return refusal.FromDetail(d)
 	}
 	return nil
 }

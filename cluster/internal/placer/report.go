@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/plan"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
@@ -22,7 +22,7 @@ func (p *Placer) SplitWait() string { return p.lastRound().splitWait.Why }
 
 // Foresee returns what the first split of a layout would wait for, or "". unfit is not nil if a node is not fit for one
 // of the splits.
-func (p *Placer) Foresee(ctx context.Context, layout fsm.Layout) (wait string, unfit error) {
+func (p *Placer) Foresee(ctx context.Context, layout catalog.Layout) (wait string, unfit error) {
 	state, _, seen := p.gatherState(ctx)
 	_, waiting := nextSplit(layout, state, seen)
 	return waiting.Why, checkSplitsFit(layout, state, seen)

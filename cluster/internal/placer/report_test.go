@@ -10,7 +10,7 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/catalogtest"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -19,7 +19,7 @@ import (
 // placement loop unchanged.
 func TestAskingForThePlanDisturbsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		catalog := fsm.NewCatalog()
+		catalog := catalog.New()
 		catalogtest.Form(t, catalog, "a")
 		applied := uint64(0)
 		p := New(Node{

@@ -8,8 +8,10 @@ import (
 	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard/store"
@@ -25,7 +27,7 @@ const newestFilesBytes = 1 << 30
 //
 // No other split takes the turn of one that must wait. So a catalog that was recovered, and has forgotten a split, gives the id of
 // the child to the same slots again.
-func nextSplit(layout fsm.Layout, state plan.State, seen memory) (*statev1.Split, plan.Waiting) {
+func nextSplit(layout catalog.Layout, state plan.State, seen memory) (*statev1.Split, plan.Waiting) {
 	next := fsm.NextSplits(layout.Slots, layout.Wanted)
 	if layout.Splitting != nil || len(next) == 0 {
 		return nil, plan.Waiting{}
@@ -103,18 +105,18 @@ func (m memory) checkFiles(node string, replicas int) error {
 
 // checkSplitsFit refuses a number of shards if a node lacks the disk space for a split on the way there, or the open files for an even
 // share of the replicas. It also refuses while a node is outdated, which would not wait with a split once it leads the catalog.
-func checkSplitsFit(layout fsm.Layout, state plan.State, seen memory) error {
+func checkSplitsFit(layout catalog.Layout, state plan.State, seen memory) error {
 	splits, _ := fsm.PlanSplits(layout.Slots, layout.Wanted)
 	if len(splits) == 0 {
 		return nil
 	}
 	for _, n := range state.Nodes {
 		if seen.outdated[n.ID] {
-			return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "%s runs an earlier release, with which a split can lose a shard: upgrade it first. Nothing is changed", labelIn(state, n.ID))
+			return refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "%s runs an earlier release, with which a split can lose a shard: upgrade it first. Nothing is changed", labelIn(state, n.ID))
 		}
 		share := int(layout.Wanted) * min(state.Settings.Replicas, len(state.Nodes)) / len(state.Nodes)
 		if err := seen.checkFiles(n.ID, share); err != nil {
-			return fsm.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "with %d shards, %s could not start again: %v. Nothing is changed", layout.Wanted, labelIn(state, n.ID), err)
+			return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "with %d shards, %s could not start again: %v. Nothing is changed", layout.Wanted, labelIn(state, n.ID), err)
 		}
 	}
 	for _, s := range splits {
@@ -122,7 +124,7 @@ func checkSplitsFit(layout fsm.Layout, state plan.State, seen memory) error {
 			replica := seen.facts.Of(node, s.GetParent())
 			need := splitBytes(replica.GetStateBytes() - replica.GetUnsweptBytes())
 			if room, watched := seen.room[node]; watched && room < need {
-				return fsm.Errorf(typesv1.Reason_REASON_DISK_SPACE,
+				return refusal.Errorf(typesv1.Reason_REASON_DISK_SPACE,
 					"to split shard %d, %s needs %s of disk space for a while, and has %s before it refuses writes: enlarge the disk, or delete instances. Nothing is changed",
 					s.GetParent(), labelIn(state, node), wording.Bytes(need), wording.Bytes(room))
 			}

@@ -7,7 +7,8 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/sys/filesys"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
@@ -44,7 +45,7 @@ func TestWhatASplitWaitsFor(t *testing.T) {
 			facts: survey.Replicas{{Node: "n2", Group: 1}: f.lead, {Node: "n1", Group: 1}: f.own, {Node: "n1", Group: 2}: f.neighbor},
 			room:  map[string]uint64{"n1": splitBytes(size)}, outdated: f.outdated, files: f.files,
 		}
-		due, wait := nextSplit(fsm.Layout{Slots: []fsm.Slots{{End: 10000}, {First: 10000, End: 16384}}, Wanted: 3}, state, seen)
+		due, wait := nextSplit(catalog.Layout{Slots: []machine.Slots{{End: 10000}, {First: 10000, End: 16384}}, Wanted: 3}, state, seen)
 		if (due != nil) != (want == "") || (wait.Why == "") != (want == "") || !strings.Contains(wait.Why, want) {
 			t.Errorf("the split %v is due, and %q waits; want %q", due, wait.Why, want)
 		}
@@ -65,7 +66,7 @@ func TestWhichNumbersOfShardsAreRefused(t *testing.T) {
 		{outdated, 1, "<nil>"},
 		{outdated, 2, "one runs an earlier release"},
 	} {
-		if err := checkSplitsFit(fsm.Layout{Slots: []fsm.Slots{fsm.AllSlots()}, Wanted: c.shards}, state, c.seen); !strings.Contains(fmt.Sprint(err), c.want) {
+		if err := checkSplitsFit(catalog.Layout{Slots: []machine.Slots{machine.AllSlots()}, Wanted: c.shards}, state, c.seen); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%d shards: %v, want %q", c.shards, err, c.want)
 		}
 	}

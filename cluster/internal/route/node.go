@@ -6,7 +6,8 @@ import (
 
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -17,7 +18,7 @@ type Node struct {
 	// Budget bounds how long a request looks for a leader.
 	Budget time.Duration
 	// Catalog is the node's replica, and Refresh brings it up to date.
-	Catalog *fsm.Catalog
+	Catalog *catalog.Catalog
 	Refresh func(context.Context) error
 	Hints   *gossip.LeaderHints
 	Asker   *survey.Asker
@@ -47,11 +48,11 @@ func NotHere(id uint32, refused error) error {
 		e.Shard = id
 		return e
 	}
-	e := fsm.Errorf(typesv1.Reason_REASON_WRONG_TARGET, "this node has no replica of shard %d", id)
+	e := refusal.Errorf(typesv1.Reason_REASON_WRONG_TARGET, "this node has no replica of shard %d", id)
 	e.Shard = id
 	return e
 }
 
-func unavailable(format string, args ...any) *fsm.Error {
-	return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, format, args...)
+func unavailable(format string, args ...any) *refusal.Error {
+	return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, format, args...)
 }

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 )
 
@@ -54,7 +55,7 @@ func parseWalkToken(token string) (p walkPlace, ok bool) {
 		if end > len(raw) || !utf8.Valid(raw[6:end]) {
 			return p, false
 		}
-		p.pieces = append(p.pieces, walkPiece{Part{Shard: number(0), slots: fsm.Slots{First: number(2)}}, string(raw[6:end])})
+		p.pieces = append(p.pieces, walkPiece{Part{Shard: number(0), slots: machine.Slots{First: number(2)}}, string(raw[6:end])})
 		raw = raw[end:]
 	}
 	return p, len(raw) == 0 && len(p.pieces) > 0

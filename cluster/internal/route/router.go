@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -108,7 +108,7 @@ func (r *Router) ToLeader(ctx context.Context, group uint32, what Effect, f func
 				return err
 			}
 			if e == nil {
-				e = &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: err.Error()}
+				e = &refusal.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: err.Error()}
 			}
 			certain = certain && (e.NotApplied || what == Reads)
 			if what == LeadershipTransfer && !certain {
@@ -241,7 +241,7 @@ func endedByContext(err error) bool {
 // exhausted returns the error for a request that found no leader in time. The parameter
 // certain is true if no attempt can have been applied.
 func (r *Router) exhausted(group uint32, last error, certain bool) error {
-	e := fsm.Errorf(typesv1.Reason_REASON_NO_LEADER, "no leader of %s answered in time", survey.ListGroups([]uint32{group}))
+	e := refusal.Errorf(typesv1.Reason_REASON_NO_LEADER, "no leader of %s answered in time", survey.ListGroups([]uint32{group}))
 	e.Shard = group
 	if !certain {
 		e.Reason, e.NotApplied = typesv1.Reason_REASON_UNAVAILABLE, false

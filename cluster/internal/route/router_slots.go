@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/panics"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -18,7 +18,7 @@ import (
 
 // onOwner calls f with the shard of an identifier, and again while f finds that a split has moved the identifier. That ends,
 // since a child has a higher id than its parent.
-func (r *Router) onOwner(key fsm.Key, f func(shard uint32) error) error {
+func (r *Router) onOwner(key machine.Key, f func(shard uint32) error) error {
 	id, err := r.ShardOf(key.Namespace, key.ID)
 	if err != nil {
 		return err
@@ -39,7 +39,7 @@ func (r *Router) onOwner(key fsm.Key, f func(shard uint32) error) error {
 }
 
 // OnInstance has the shard of an identifier respond to a request: any replica to a stale read, and else the leader.
-func (r *Router) OnInstance(ctx context.Context, key fsm.Key, stale bool, req *peerv1.ForwardRequest) (resp *peerv1.ForwardResponse, err error) {
+func (r *Router) OnInstance(ctx context.Context, key machine.Key, stale bool, req *peerv1.ForwardRequest) (resp *peerv1.ForwardResponse, err error) {
 	err = r.onOwner(key, func(id uint32) (err error) {
 		resp, err = r.ask(ctx, id, stale, req)
 		req = &peerv1.ForwardRequest{Refused: req.Refused, Request: req.Request} // an abandoned attempt may still be reading req
@@ -78,7 +78,7 @@ func (r *Router) replicasOf(id uint32) []string {
 // Part is slots, and the shard to ask about them.
 type Part struct {
 	Shard uint32
-	slots fsm.Slots
+	slots machine.Slots
 }
 
 // parts returns all slots as the catalog here divides them, by shard id. It returns nil without a catalog.
@@ -90,10 +90,10 @@ func (r *Router) parts() (list []Part) {
 }
 
 // partsOf returns some slots as the catalog here divides them, in their order.
-func (r *Router) partsOf(slots fsm.Slots) []Part { return within(r.parts(), slots) }
+func (r *Router) partsOf(slots machine.Slots) []Part { return within(r.parts(), slots) }
 
 // within cuts parts down to some slots, and sorts them by slot.
-func within(parts []Part, slots fsm.Slots) (list []Part) {
+func within(parts []Part, slots machine.Slots) (list []Part) {
 	for _, p := range parts {
 		if p.slots = p.slots.Overlap(slots); p.slots.Len() > 0 {
 			list = append(list, p)
@@ -106,14 +106,14 @@ func within(parts []Part, slots fsm.Slots) (list []Part) {
 // onSlots has a shard respond to a request about all instances of a part. The response is about exactly the slots covered.
 // rest has the others, which splits have moved, in their order. If that is all of them, the response is empty. After a write,
 // some of the work in rest may be done. The caller must not use req again.
-func (r *Router) onSlots(ctx context.Context, p Part, stale bool, req *peerv1.ForwardRequest) (resp *peerv1.ForwardResponse, covered fsm.Slots, rest []Part, err error) {
+func (r *Router) onSlots(ctx context.Context, p Part, stale bool, req *peerv1.ForwardRequest) (resp *peerv1.ForwardResponse, covered machine.Slots, rest []Part, err error) {
 	req.Slots = &peerv1.SlotSpan{First: p.slots.First, End: p.slots.End}
 	if resp, err = r.ask(ctx, p.Shard, stale, req); err != nil {
-		return nil, fsm.Slots{}, nil, err
+		return nil, machine.Slots{}, nil, err
 	}
 	for _, s := range resp.GetSplits() {
 		r.NoteChild(p.Shard, s.GetChild())
-		rest = append(rest, Part{s.GetChild(), fsm.ChildSlots(s)})
+		rest = append(rest, Part{s.GetChild(), machine.ChildSlots(s)})
 	}
 	if covered, rest = p.slots, within(rest, p.slots); len(rest) > 0 {
 		covered.End = rest[0].slots.First
@@ -145,9 +145,9 @@ type Rounds struct {
 // NewRounds returns the Rounds for one call.
 func (r *Router) NewRounds() *Rounds { return &Rounds{router: r} }
 
-func (r *Rounds) onSlots(ctx context.Context, p Part, stale bool, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, fsm.Slots, []Part, error) {
+func (r *Rounds) onSlots(ctx context.Context, p Part, stale bool, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, machine.Slots, []Part, error) {
 	if earlier, failed := r.failed.Load(p.Shard); failed {
-		return nil, fsm.Slots{}, nil, earlier.(error)
+		return nil, machine.Slots{}, nil, earlier.(error)
 	}
 	resp, covered, rest, err := r.router.onSlots(ctx, p, stale, req)
 	if err != nil {

@@ -4,7 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/ring"
@@ -16,7 +17,7 @@ import (
 type Walk struct {
 	router *Router
 	// shards has the slots of each shard at the first page.
-	shards []fsm.Slots
+	shards []machine.Slots
 	// unsplit is set if these are the shards with which the cluster was formed.
 	unsplit bool
 	place   walkPlace
@@ -65,14 +66,14 @@ func (r *Router) BeginWalk(ctx context.Context, token string) (*Walk, error) {
 }
 
 // knownIn reports whether a layout has all the shards that the place names.
-func (p walkPlace) knownIn(layout fsm.Layout) bool {
+func (p walkPlace) knownIn(layout catalog.Layout) bool {
 	known := uint32(len(layout.Slots))
 	unknown := func(piece walkPiece) bool { return piece.Shard > max(known, layout.Splitting.GetChild()) }
 	return p.shards <= known && !slices.ContainsFunc(p.pieces, unknown)
 }
 
 // resume puts the walk at a place, and reports whether a walk can have come there.
-func (w *Walk) resume(layout fsm.Layout, p walkPlace) bool {
+func (w *Walk) resume(layout catalog.Layout, p walkPlace) bool {
 	formed := uint32(len(layout.Slots) - len(layout.Splits))
 	if p.shards == 0 {
 		p.shards = formed
@@ -136,7 +137,7 @@ func (w *Walk) Ask(ctx context.Context, stale bool, req *peerv1.ForwardRequest) 
 }
 
 // divide leaves the first piece only some of its slots. The others are done up to the same id.
-func (w *Walk) divide(kept fsm.Slots, rest []Part) {
+func (w *Walk) divide(kept machine.Slots, rest []Part) {
 	w.place.pieces[0].slots = kept
 	for i, p := range rest {
 		w.place.pieces = slices.Insert(w.place.pieces, 1+i, walkPiece{p, w.After()})

@@ -7,24 +7,26 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/ring"
 )
 
 // formedLayout returns the layout of a new cluster.
-func formedLayout(shards int) (l fsm.Layout) {
+func formedLayout(shards int) (l catalog.Layout) {
 	for i := range shards {
-		l.Slots = append(l.Slots, fsm.Slots{First: uint32(i * ring.Slots / shards), End: uint32((i + 1) * ring.Slots / shards)})
+		l.Slots = append(l.Slots, machine.Slots{First: uint32(i * ring.Slots / shards), End: uint32((i + 1) * ring.Slots / shards)})
 	}
 	return l
 }
 
-func splitOnce(l *fsm.Layout) {
+func splitOnce(l *catalog.Layout) {
 	splits, after := fsm.PlanSplits(l.Slots, uint32(len(l.Slots)+1))
 	l.Slots, l.Splits = after, append(l.Splits, splits...)
 }
 
 // walkAt returns the walk that a token stands for, or nil.
-func walkAt(l fsm.Layout, token string) *Walk {
+func walkAt(l catalog.Layout, token string) *Walk {
 	w := &Walk{}
 	if place, ok := parseWalkToken(token); !ok || !place.knownIn(l) || !w.resume(l, place) {
 		return nil
@@ -59,7 +61,7 @@ func TestAWalkMeetsEachInstanceOnce(t *testing.T) {
 			var children []Part
 			for _, s := range layout.Splits {
 				if s.GetParent() == w.Shard() {
-					children = append(children, Part{s.GetChild(), fsm.ChildSlots(s)})
+					children = append(children, Part{s.GetChild(), machine.ChildSlots(s)})
 				}
 			}
 			w.divide(owned, within(children, asked))
@@ -97,7 +99,7 @@ func TestTokensOfEarlierReleases(t *testing.T) {
 func FuzzWalkToken(f *testing.F) {
 	layout := formedLayout(2)
 	splitOnce(&layout)
-	piece := func(shard, first uint32) walkPiece { return walkPiece{Part{shard, fsm.Slots{First: first}}, "a"} }
+	piece := func(shard, first uint32) walkPiece { return walkPiece{Part{shard, machine.Slots{First: first}}, "a"} }
 	for _, p := range []walkPlace{
 		{2, 1, []walkPiece{piece(1, 0), piece(3, 4096)}}, {2, 1, []walkPiece{piece(3, 4096), piece(1, 0)}}, {2, 1, []walkPiece{piece(1, 9000)}},
 		{1, 1, []walkPiece{piece(1, 0)}}, {9, 1, []walkPiece{piece(1, 0)}}, {3, 0, []walkPiece{piece(1, 0)}}, {3, 3, []walkPiece{piece(0, 0)}}, {3, 1, nil},

@@ -13,9 +13,10 @@ import (
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/cluster/internal/catalogtest"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -23,7 +24,7 @@ import (
 // routerOfA returns the router of the node "a", which has no replica of shard 1. The catalog places that shard on the given nodes.
 func routerOfA(t *testing.T, peers *reachPeers, placed ...string) *Router {
 	t.Helper()
-	catalog := fsm.NewCatalog()
+	catalog := catalog.New()
 	catalogtest.Form(t, catalog, placed...)
 	return New(Node{
 		ID: "a", Budget: 5 * time.Second, Catalog: catalog, Hints: gossip.NewLeaderHints(),
@@ -63,7 +64,7 @@ func (p *reachPeers) Status(ctx context.Context, to string, req *peerv1.StatusRe
 	}
 	if !slices.Contains(p.answer, to) {
 		<-ctx.Done()
-		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "node %s did not answer", to)
+		return nil, refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "node %s did not answer", to)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

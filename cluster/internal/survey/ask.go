@@ -6,7 +6,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -20,7 +20,7 @@ type Asker struct {
 	// ID is this node.
 	ID string
 	// Catalog is its replica of the catalog, and CatalogVoters lists the voters of that group.
-	Catalog       *fsm.Catalog
+	Catalog       *catalog.Catalog
 	CatalogVoters func() []string
 	// Local responds for this node, and Remote asks another one.
 	Local  func(context.Context, *peerv1.StatusRequest) *peerv1.StatusResponse

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/shard/store"
@@ -43,7 +43,7 @@ type Group struct {
 }
 
 // About returns the reports about the catalog, a shard, or the child of the split that is under way.
-func (r Reports) About(id uint32, catalog *fsm.Catalog) Group {
+func (r Reports) About(id uint32, catalog *catalog.Catalog) Group {
 	if id == store.CatalogGroup {
 		return Group{r, id, r.ids}
 	}

@@ -6,9 +6,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/verdict/reports"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -32,9 +34,9 @@ type Source struct {
 	ID      uint32
 	Status  func() shard.Status
 	Machine interface {
-		Reports(after uint64, filter fsm.ReportFilter, limit int) fsm.ReportPage
+		Reports(after uint64, filter reports.Filter, limit int) reports.Page
 		LastReport() uint64
-		Erased() fsm.ErasureMark
+		Erased() machine.ErasureMark
 	}
 	// Reported fires when there may be new reports.
 	Reported *signal.Broadcast
@@ -57,7 +59,7 @@ func (r *Source) Serve(ctx context.Context, req *peerv1.ReadReportsRequest) (*pe
 	if r.Machine.Erased().Number < req.GetErasure() {
 		return nil, unavailable("the replica of group %d on this node has not applied the last erasure yet", r.ID)
 	}
-	filter := fsm.ReportFilter{Namespace: req.GetNamespace(), Specs: req.GetSpecs(), Kinds: req.GetKinds(), Since: req.GetSince()}
+	filter := reports.Filter{Namespace: req.GetNamespace(), Specs: req.GetSpecs(), Kinds: req.GetKinds(), Since: req.GetSince()}
 	limit := min(max(int(req.GetLimit()), 1), Page)
 	timer := time.NewTimer(min(time.Duration(req.GetWaitNanos()), watchWait))
 	defer timer.Stop()
@@ -93,12 +95,12 @@ func (r *Source) Serve(ctx context.Context, req *peerv1.ReadReportsRequest) (*pe
 func (r *Source) believable() error {
 	st := r.Status()
 	if st.Halted != nil {
-		e := fsm.Errorf(typesv1.Reason_REASON_GROUP_HALTED, "group %d halted on this node", r.ID)
+		e := refusal.Errorf(typesv1.Reason_REASON_GROUP_HALTED, "group %d halted on this node", r.ID)
 		e.Shard = r.ID
 		return e
 	}
 	if !st.Leading && time.Since(st.LastContact) > watchFresh {
-		e := fsm.Errorf(typesv1.Reason_REASON_NO_LEADER, "the replica of group %d on this node has no contact with a leader", r.ID)
+		e := refusal.Errorf(typesv1.Reason_REASON_NO_LEADER, "the replica of group %d on this node has no contact with a leader", r.ID)
 		e.Shard = r.ID
 		return e
 	}
@@ -106,7 +108,7 @@ func (r *Source) believable() error {
 }
 
 // answer turns a page into an answer, and ends the answer early if it gets too large.
-func (r *Source) answer(after uint64, page fsm.ReportPage) *peerv1.ReadReportsResponse {
+func (r *Source) answer(after uint64, page reports.Page) *peerv1.ReadReportsResponse {
 	resp := &peerv1.ReadReportsResponse{ThroughId: page.Through}
 	size := 0
 	for i, rec := range page.Reports {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/sys/panics"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -65,7 +65,7 @@ func TestReportsHaveCursors(t *testing.T) {
 func TestPanicOfAFollowerReachesTheCall(t *testing.T) {
 	ended := make(chan struct{})
 	w := &watch{
-		node: &Node{Catalog: fsm.NewCatalog(), Source: func(uint32) (*Source, error) { panic("trapped") }},
+		node: &Node{Catalog: catalog.New(), Source: func(uint32) (*Source, error) { panic("trapped") }},
 		at:   newCursor("id", 1), followers: map[uint32]func(){}, end: func() { close(ended) },
 	}
 	w.follow(t.Context(), 1)

@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm/internal/stage"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/model"
@@ -18,14 +17,14 @@ import (
 // Inline returns a payload that holds a message itself. The message must be small enough to need no upload.
 func Inline(t testing.TB, m proto.Message) *statev1.Payload {
 	t.Helper()
-	p, chunks, err := stage.NewPayload(m)
+	p, chunks, err := machine.NewPayload(m)
 	if err != nil || len(chunks) != 0 {
 		t.Fatalf("a payload that should be small has %d chunks: %v", len(chunks), err)
 	}
 	return p
 }
 
-// RawInline wraps a message unchanged, including the fields that stage.NewPayload would leave out or refuse.
+// RawInline wraps a message unchanged, including the fields that machine.NewPayload would leave out or refuse.
 func RawInline(t testing.TB, m proto.Message) *statev1.Payload {
 	return &statev1.Payload{Source: &statev1.Payload_Inline{Inline: Marshal(t, m)}}
 }

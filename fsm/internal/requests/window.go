@@ -6,14 +6,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/internal/segments"
+	"github.com/spexio/spex/internal/storage/settings"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-)
-
-const (
-	// MinRemembered is the number of an identifier's newest requests that its window keeps to recognise retries, however old they are.
-	MinRemembered = 64
-	// MaxRemembered is the most requests that the window of an identifier keeps to recognise retries, however recent the others are.
-	MaxRemembered = 1024
 )
 
 // Kind says what a remembered request did to its instance, such as begin it or add a step.
@@ -142,8 +136,8 @@ func (w *Window) Add(e Request, now int64, keep time.Duration, fair bool) {
 	w.Push(e)
 	for {
 		n, first := w.entries.Len(), w.entries.At(0)
-		old := n > MinRemembered && now-first.At > int64(keep)
-		if !old && n <= MaxRemembered {
+		old := n > settings.MinRemembered && now-first.At > int64(keep)
+		if !old && n <= settings.MaxRemembered {
 			return
 		}
 		w.forget(first, fair)

@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -37,7 +37,7 @@ type Caller struct {
 // Anyone returns a caller that may do everything, for tests and for servers without a guard.
 func Anyone(name string) *Caller { return &Caller{Name: name} }
 
-// Identify finds out who makes a call. It returns an *fsm.Error for a caller that the node does not admit.
+// Identify finds out who makes a call. It returns an *refusal.Error for a caller that the node does not admit.
 func (g *Guard) Identify(ctx context.Context, method string) (*Caller, error) {
 	p, address, err := proofOf(ctx)
 	c := &Caller{Name: Anonymous, Address: address, guard: g, proof: p, method: method, trace: callctx.TraceFrom(ctx)}
@@ -144,7 +144,7 @@ func (c *Caller) Grants() (grants []*typesv1.Grant, expires time.Time, enforced 
 // Refused records that a shard refused a call because of the specification of an instance. It does nothing for
 // any other error.
 func (c *Caller) Refused(method string, err error) {
-	if c != nil && c.guard != nil && fsm.ReasonOf(err) == typesv1.Reason_REASON_PERMISSION_DENIED {
+	if c != nil && c.guard != nil && refusal.ReasonOf(err) == typesv1.Reason_REASON_PERMISSION_DENIED {
 		c.guard.refusals.add(c, method, err)
 	}
 }
@@ -157,7 +157,7 @@ func (c *Caller) refuse(r *auth.Rights, d *Denied) error {
 	if grants := r.Grants(); len(grants) > 0 {
 		has = "it has " + auth.FormatGrants(grants)
 	}
-	err := fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "%s may not do this: %v, and %s. %s", c.Name, d, has, d.remedy(r))
+	err := refusal.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "%s may not do this: %v, and %s. %s", c.Name, d, has, d.remedy(r))
 	c.guard.refusals.add(c, d.Method, err)
 	if c.advisory {
 		return nil
@@ -200,7 +200,7 @@ func (g *Guard) recheckHeld() {
 				continue
 			}
 			// The request was checked at the beginning of the stream, by the earlier grants.
-			e := fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the grants of %s have changed: call again, a watch with its last cursor", c.Name)
+			e := refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the grants of %s have changed: call again, a watch with its last cursor", c.Name)
 			e.NotApplied = false
 			c.end(e)
 			delete(g.held, c)
@@ -211,7 +211,7 @@ func (g *Guard) recheckHeld() {
 		case errors.Is(err, errUnknown):
 			err = fmt.Errorf("%s was revoked: an admin creates a new one with `spex token create`, or adds one to the token files of the nodes", c.proof)
 		}
-		e := fsm.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED, "the stream ends: %v", err)
+		e := refusal.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED, "the stream ends: %v", err)
 		e.NotApplied = false // the last steps of the stream may have been applied
 		g.refusals.add(c, c.method, e)
 		c.end(e)

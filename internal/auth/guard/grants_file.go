@@ -9,8 +9,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -86,7 +86,7 @@ func (g *grantees) checkRevocation(req any) error {
 	if !ok {
 		return nil
 	}
-	return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
+	return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
 		"the token %s is in the file that --grants-file names for %s: remove it there, then revoke it if `spex token list` shows it", h.ID, h.Name)
 }
 

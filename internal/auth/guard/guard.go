@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -236,7 +236,7 @@ func (g *Guard) findNow(ctx context.Context, p proof) (auth.Holder, error) {
 		return h, unauthenticated(err)
 	}
 	if err := g.refresh(ctx); err != nil {
-		e := fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "this node does not know %s, and cannot ask the catalog: %v", p, err)
+		e := refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "this node does not know %s, and cannot ask the catalog: %v", p, err)
 		return h, e
 	}
 	var closed error
@@ -245,7 +245,7 @@ func (g *Guard) findNow(ctx context.Context, p proof) (auth.Holder, error) {
 	}
 	if h, err = g.find(p); err == errUnknown {
 		if closed != nil {
-			return h, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%s is not known yet, since the cluster waits for a restore: try again after `spex restore --tokens`, or use a token of --admin-token-file", p)
+			return h, refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%s is not known yet, since the cluster waits for a restore: try again after `spex restore --tokens`, or use a token of --admin-token-file", p)
 		}
 		err = fmt.Errorf("the cluster does not know %s: it was revoked, or is for another cluster. An admin creates a new one with `spex token create`, or adds one to the token files of the nodes", p)
 	}
@@ -279,7 +279,7 @@ func unauthenticated(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fsm.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED, "%v", err)
+	return refusal.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED, "%v", err)
 }
 
 // now returns the time by which tokens expire.

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"sync"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 )
 
 // maxRefusals is how many kinds of refusals a guard counts at a time.
@@ -17,21 +17,21 @@ type refusals struct {
 	log *slog.Logger
 
 	mu     sync.Mutex // guards counts
-	counts map[refusal]int
+	counts map[refusedCaller]int
 }
 
-// refusal is what equal refusals have in common.
-type refusal struct{ principal, proof, host, method, reason string }
+// refusedCaller is what equal refusals have in common.
+type refusedCaller struct{ principal, proof, host, method, reason string }
 
 func (r *refusals) add(c *Caller, method string, err error) {
-	kind := refusal{c.Name, c.proof.id, hostOf(c.Address), method, fsm.ReasonOf(err).String()}
+	kind := refusedCaller{c.Name, c.proof.id, hostOf(c.Address), method, refusal.ReasonOf(err).String()}
 	r.mu.Lock()
 	if r.counts == nil {
-		r.counts = map[refusal]int{}
+		r.counts = map[refusedCaller]int{}
 	}
 	_, known := r.counts[kind]
 	if !known && len(r.counts) >= maxRefusals {
-		kind, known = refusal{principal: "others"}, true
+		kind, known = refusedCaller{principal: "others"}, true
 	}
 	if known {
 		r.counts[kind]++
@@ -56,7 +56,7 @@ func (r *refusals) add(c *Caller, method string, err error) {
 func (r *refusals) flush() {
 	r.mu.Lock()
 	counts := r.counts
-	r.counts = map[refusal]int{}
+	r.counts = map[refusedCaller]int{}
 	for kind, n := range counts {
 		if n > 0 {
 			r.counts[kind] = 0

@@ -8,6 +8,7 @@ import (
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -225,7 +226,7 @@ func (j *Judge) store(trial *fsm.Trial, p *Plan) (stored int, refusal string) {
 }
 
 // begin begins or adopts the instance of a plan. It returns how many of the plan's steps that has stored.
-func (j *Judge) begin(trial *fsm.Trial, p *Plan) (taken int, refusal *fsm.Error) {
+func (j *Judge) begin(trial *fsm.Trial, p *Plan) (taken int, refusal *refusal.Error) {
 	by, at := p.Start.By, nanos(p.Start.Time)
 	if by == nil {
 		return 0, trial.BeginWithPast(p.ID, p.Start.State, p.Start.Adopted, p.Past, p.Meta, at, j.timed)

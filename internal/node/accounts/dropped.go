@@ -3,9 +3,9 @@ package accounts
 import (
 	"context"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -15,7 +15,7 @@ import (
 // specification that the caller of ctx may write. It is idempotent.
 func (r *Refusals) StoreDropped(ctx context.Context, dropped *spexv1.DroppedSteps) error {
 	if r.catalog.Cluster().FeatureLevel < feature.Accounts {
-		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "dropped steps are counted from feature level %d on: finish the upgrade of the servers", feature.Accounts)
+		return refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "dropped steps are counted from feature level %d on: finish the upgrade of the servers", feature.Accounts)
 	}
 	if dropped.GetCount() == 0 {
 		return nil

@@ -11,12 +11,12 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/wire/lost"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -117,7 +117,7 @@ func (m *Marks) Store(ctx context.Context, marks []*statev1.RefuseStep) {
 // Confirm returns nil once the shards have all of some marks. After an error, the caller must send them again.
 func (m *Marks) Confirm(ctx context.Context, marks []*statev1.RefuseStep) error {
 	if unsent := m.send(ctx, marks); len(unsent) > 0 {
-		return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%d of %d missing steps have not reached their shards: try again", len(unsent), len(marks))
+		return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%d of %d missing steps have not reached their shards: try again", len(unsent), len(marks))
 	}
 	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -21,7 +21,7 @@ func TestMarksAreConfirmedOnlyWhenAllAreStored(t *testing.T) {
 	if err := marks.Confirm(t.Context(), []*statev1.RefuseStep{stored}); err != nil {
 		t.Error(err)
 	}
-	if err := marks.Confirm(t.Context(), []*statev1.RefuseStep{stored, stuck}); fsm.ReasonOf(err) != typesv1.Reason_REASON_UNAVAILABLE {
+	if err := marks.Confirm(t.Context(), []*statev1.RefuseStep{stored, stuck}); refusal.ReasonOf(err) != typesv1.Reason_REASON_UNAVAILABLE {
 		t.Errorf("with a mark that is not stored: %v", err)
 	}
 }

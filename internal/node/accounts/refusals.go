@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/signal"
@@ -36,7 +36,7 @@ type Refusal struct {
 
 // Counts returns the counts of a refusal, each as a run of its own. They name only what the catalog has, so a caller cannot make up any number
 // of them. ctx has the name and the limits of the caller.
-func (r Refusal) Counts(ctx context.Context, catalog *fsm.Catalog) (counts []*statev1.CountedRecords) {
+func (r Refusal) Counts(ctx context.Context, catalog *catalog.Catalog) (counts []*statev1.CountedRecords) {
 	namespace, limits := r.Namespace, callctx.LimitsFrom(ctx)
 	var names []string
 	for _, v := range catalog.Specs(namespace) {
@@ -63,7 +63,7 @@ func (r Refusal) Counts(ctx context.Context, catalog *fsm.Catalog) (counts []*st
 
 // Refusals adds up the refusals of a node, so that any number of them take one log entry in a second. It is safe for concurrent use.
 type Refusals struct {
-	catalog *fsm.Catalog
+	catalog *catalog.Catalog
 	store   func(context.Context, []*statev1.CountedRecords) error
 	wake    signal.Wake
 
@@ -76,7 +76,7 @@ type Refusals struct {
 }
 
 // NewRefusals returns the Refusals of a node. store has Shard apply counts.
-func NewRefusals(catalog *fsm.Catalog, store func(context.Context, []*statev1.CountedRecords) error) *Refusals {
+func NewRefusals(catalog *catalog.Catalog, store func(context.Context, []*statev1.CountedRecords) error) *Refusals {
 	return &Refusals{catalog: catalog, store: store, wake: signal.NewWake(), pending: map[ledger.Key]*statev1.CountedRecords{}, storing: make(chan struct{}, 1)}
 }
 

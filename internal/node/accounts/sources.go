@@ -4,16 +4,17 @@ import (
 	"context"
 	"slices"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // OfSource returns the counts in the request of a source. cmd is what the request does to the watermarks in the catalog.
-func OfSource(catalog *fsm.Catalog, req *spexv1.SetWatermarkRequest, cmd *statev1.SetWatermarks) (counts []*statev1.CountedRecords) {
+func OfSource(catalog *catalog.Catalog, req *spexv1.SetWatermarkRequest, cmd *statev1.SetWatermarks) (counts []*statev1.CountedRecords) {
 	for _, old := range cmd.GetRemove() {
 		counts = append(counts, ofWatermarks(old, nil)...)
 	}
@@ -33,7 +34,7 @@ func OfSource(catalog *fsm.Catalog, req *spexv1.SetWatermarkRequest, cmd *statev
 }
 
 // OfEndedSource returns the counts of a request that sets no watermark, as that of a replay. Each count names its specification.
-func OfEndedSource(ctx context.Context, catalog *fsm.Catalog, req *spexv1.SetWatermarkRequest) (counts []*statev1.CountedRecords, err error) {
+func OfEndedSource(ctx context.Context, catalog *catalog.Catalog, req *spexv1.SetWatermarkRequest) (counts []*statev1.CountedRecords, err error) {
 	var specs []string
 	for _, r := range req.GetRecords().GetCounts() {
 		specs = append(specs, r.GetSpec())
@@ -41,7 +42,7 @@ func OfEndedSource(ctx context.Context, catalog *fsm.Catalog, req *spexv1.SetWat
 	slices.Sort(specs)
 	for _, name := range slices.Compact(specs) {
 		if !callctx.LimitsFrom(ctx).Allow(req.GetNamespace(), name) {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "a count for the specification %q needs the role writer for it", name)
+			return nil, refusal.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "a count for the specification %q needs the role writer for it", name)
 		}
 		if _, refused := catalog.VersionForNew(req.GetNamespace(), name, 0); refused == "" {
 			counts = append(counts, ofRecords(req, name)...)

@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
@@ -91,12 +91,12 @@ func Tokens(holders []auth.Holder) *spexv1.ListTokensResponse {
 }
 
 // Changes answers ListChanges from a catalog.
-func Changes(m *fsm.Catalog, r *spexv1.ListChangesRequest, limits callctx.Limits) *spexv1.ListChangesResponse {
+func Changes(m *catalog.Catalog, r *spexv1.ListChangesRequest, limits callctx.Limits) *spexv1.ListChangesResponse {
 	since := time.Time{}
 	if r.GetSince() != nil {
 		since = r.GetSince().AsTime()
 	}
-	list, more := m.Changes(int(r.GetLimit()), func(c *fsm.Change) bool {
+	list, more := m.Changes(int(r.GetLimit()), func(c *catalog.Change) bool {
 		return !c.Time.Before(since) && (r.GetAllNamespaces() || c.Namespace == r.GetNamespace()) && limits.Allow(c.Namespace, c.Subject) &&
 			(r.GetSubject() == "" || r.GetSubject() == c.Subject)
 	})
@@ -110,9 +110,9 @@ func Changes(m *fsm.Catalog, r *spexv1.ListChangesRequest, limits callctx.Limits
 }
 
 // CheckCallers returns an error if the cluster cannot keep tokens yet.
-func CheckCallers(c fsm.Cluster) error {
-	if c.FeatureLevel >= fsm.LevelCallers {
+func CheckCallers(c catalog.Cluster) error {
+	if c.FeatureLevel >= feature.Callers {
 		return nil
 	}
-	return feature.Refusal("tokens need", fsm.LevelCallers, c.FeatureLevel, feature.UpgradeAll)
+	return feature.Refusal("tokens need", feature.Callers, c.FeatureLevel, feature.UpgradeAll)
 }

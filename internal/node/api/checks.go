@@ -12,10 +12,11 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/codec"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -39,13 +40,13 @@ const (
 	// transitions whose names have the full length.
 	MaxUploadBytes = 2 * spec.MaxTransitions * (3*spec.MaxNameBytes + 32)
 	// MaxReviewed bounds the transitions of one acceptance or rejection.
-	MaxReviewed = fsm.MaxReviewed
+	MaxReviewed = catalog.MaxReviewed
 	// MaxOwnerBytes and MaxReasonBytes bound the texts that state who reviewed a deviation, and
 	// why.
-	MaxOwnerBytes  = fsm.MaxOwnerBytes
-	MaxReasonBytes = fsm.MaxReasonBytes
+	MaxOwnerBytes  = catalog.MaxOwnerBytes
+	MaxReasonBytes = catalog.MaxReasonBytes
 	// MaxModelEvents bounds the events that are kept in the history of a model.
-	MaxModelEvents = fsm.MaxModelEvents
+	MaxModelEvents = catalog.MaxModelEvents
 )
 
 // Limits and defaults of Watch.
@@ -78,16 +79,16 @@ func (c *checks) add(err error) {
 	}
 }
 
-// Refusal converts the error of a check to an *fsm.Error, which has a reason. It returns nil for
+// Refusal converts the error of a check to an *refusal.Error, which has a reason. It returns nil for
 // nil, and an error that already has a reason unchanged.
 func Refusal(err error) error {
 	var field *spec.FieldError
 	if !errors.As(err, &field) {
-		var e *fsm.Error
+		var e *refusal.Error
 		if err == nil || errors.As(err, &e) {
 			return err
 		}
-		return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%v", err)
+		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%v", err)
 	}
 	reason := typesv1.Reason_REASON_INVALID_ARGUMENT
 	switch field.Kind {
@@ -96,7 +97,7 @@ func Refusal(err error) error {
 	case spec.Reserved:
 		reason = typesv1.Reason_REASON_RESERVED_NAME
 	}
-	return fsm.Errorf(reason, "%v", err)
+	return refusal.Errorf(reason, "%v", err)
 }
 
 // Malformed returns the error for a field that does not have the right form, with
@@ -223,7 +224,7 @@ func (c *checks) requestID(ids RequestIDs, v *string, timed bool, anchor string)
 	if *v == "" && ids != nil {
 		id, err := ids()
 		if err != nil {
-			c.add(fsm.Errorf(typesv1.Reason_REASON_INTERNAL, "could not create a request id: %v", err))
+			c.add(refusal.Errorf(typesv1.Reason_REASON_INTERNAL, "could not create a request id: %v", err))
 		}
 		*v = id
 		return

@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -62,9 +62,9 @@ func CodeOf(reason typesv1.Reason) codes.Code {
 	return codes.Internal
 }
 
-// ErrorOf returns the first *fsm.Error in err's chain, and nil when there is none.
-func ErrorOf(err error) *fsm.Error {
-	var e *fsm.Error
+// ErrorOf returns the first *refusal.Error in err's chain, and nil when there is none.
+func ErrorOf(err error) *refusal.Error {
+	var e *refusal.Error
 	if errors.As(err, &e) {
 		return e
 	}
@@ -81,7 +81,7 @@ func ErrorDetail(err error) *typesv1.ErrorDetail {
 }
 
 // RetryElsewhere reports whether the request may succeed on another node, or later on the same node.
-func RetryElsewhere(e *fsm.Error) bool {
+func RetryElsewhere(e *refusal.Error) bool {
 	if e.MovedTo != 0 { // no replica of this shard takes the request again
 		return false
 	}

@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -35,7 +35,7 @@ func TestErrorDetail(t *testing.T) {
 		want typesv1.Reason
 	}{
 		{errors.New("plain"), typesv1.Reason_REASON_INTERNAL},
-		{fmt.Errorf("wrapped: %w", fsm.Errorf(limit, "much")), limit},
+		{fmt.Errorf("wrapped: %w", refusal.Errorf(limit, "much")), limit},
 	} {
 		if d := ErrorDetail(tt.err); d.GetReason() != tt.want || d.GetMessage() == "" {
 			t.Errorf("%v: %v", tt.err, d)

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -42,5 +42,5 @@ func OpenCursor(cursor string, atLeast int) (position []byte, err error) {
 // BadCursor returns the error for a cursor that a watch cannot use. what continues the sentence
 // "the cursor ...".
 func BadCursor(what string) error {
-	return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the cursor %s: give the unchanged cursor of an earlier response, or leave it out and choose where the watch begins", what)
+	return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the cursor %s: give the unchanged cursor of an earlier response, or leave it out and choose where the watch begins", what)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 )
 
 func TestEntryTimeNeverRunsBackwards(t *testing.T) {
@@ -24,7 +25,7 @@ func TestTookEffect(t *testing.T) {
 	}{
 		{&fsm.TimeoutResult{Fired: true}, true}, {&fsm.TimeoutResult{}, false},
 		{&fsm.PruneResult{Pruned: true}, true}, {&fsm.PruneResult{}, false},
-		{&fsm.EndHoldResult{Lost: 1}, true}, {&fsm.EndHoldResult{Took: make([]fsm.StepRef, 1)}, true}, {&fsm.EndHoldResult{}, false},
+		{&fsm.EndHoldResult{Lost: 1}, true}, {&fsm.EndHoldResult{Took: make([]machine.StepRef, 1)}, true}, {&fsm.EndHoldResult{}, false},
 		{nil, false},
 	} {
 		if got := TookEffect(tt.value); got != tt.want {

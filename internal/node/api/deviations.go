@@ -9,11 +9,13 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/verdict/debt"
 	"github.com/spexio/spex/internal/verdict/deviationsum"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/reports"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -30,10 +32,10 @@ func Deviations(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1
 
 // SomeDeviations is Deviations, but returns no more than most; cut is set if there are more. It also leaves out the deviations
 // that a request for only the list cannot show. It passes both to leftOut, which must call no machine.
-func SomeDeviations(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, most int, leftOut func(fsm.DeviationCount)) (list []*spexv1.DeviationInfo, cut bool) {
-	views, cut := machine.SelectDeviations(fsm.DeviationSelection{
+func SomeDeviations(state *fsm.Shard, req *spexv1.ListDeviationsRequest, most int, leftOut func(fsm.DeviationCount)) (list []*spexv1.DeviationInfo, cut bool) {
+	views, cut := state.SelectDeviations(fsm.DeviationSelection{
 		Namespace: req.GetNamespace(), Spec: req.GetSpec(), Most: most,
-		Wants: func(key fsm.SpecKey, t model.Transition) bool {
+		Wants: func(key machine.SpecKey, t model.Transition) bool {
 			shown := !req.GetOnlyList() || triage.Selects(req, ledger.Key{Spec: key.Name, Kind: ledger.Step, Transition: t})
 			return shown && asked(req, key.Version, t)
 		},
@@ -51,7 +53,7 @@ func SomeDeviations(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, most 
 		}
 	}
 	if req.GetOccurrences() > 0 {
-		addOccurrences(machine, req, slices.DeleteFunc(slices.Clone(list), func(d *spexv1.DeviationInfo) bool {
+		addOccurrences(state, req, slices.DeleteFunc(slices.Clone(list), func(d *spexv1.DeviationInfo) bool {
 			return len(req.GetIds()) > 0 && !slices.Contains(req.GetIds(), triage.ID(triage.StepKey(d)))
 		}))
 	}
@@ -86,11 +88,11 @@ func keyOfReport(r *statev1.ReportRecord) deviationKey {
 const occurrencePage = 1024
 
 // addOccurrences adds to deviations what the reports of the shard say about them.
-func addOccurrences(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo) {
+func addOccurrences(state *fsm.Shard, req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo) {
 	if len(list) == 0 {
 		return
 	}
-	filter := fsm.ReportFilter{
+	filter := reports.Filter{
 		Namespace: req.GetNamespace(), Kinds: []typesv1.ReportKind{ledger.Step, typesv1.ReportKind_REPORT_KIND_WITHDRAWN}, Backward: true,
 	}
 	if req.GetSpec() != "" {
@@ -106,11 +108,11 @@ func addOccurrences(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, list 
 		known[keyOf(d)], counts[keyOf(d)] = d, &statev1.Tally{}
 	}
 	// withdrawals has those whose finding has not been read yet.
-	withdrawals := map[fsm.StepRef]*statev1.ReportRecord{}
+	withdrawals := map[machine.StepRef]*statev1.ReportRecord{}
 	for before, more := uint64(0), true; more; {
-		page := machine.Reports(before, filter, occurrencePage)
+		page := state.Reports(before, filter, occurrencePage)
 		for _, r := range page.Reports {
-			key, step := keyOfReport(r), fsm.StepRefOf(r.GetStep())
+			key, step := keyOfReport(r), machine.StepRefOf(r.GetStep())
 			d := known[key]
 			switch {
 			case d == nil, r.GetOrigin().GetDeviates(), r.GetKind() != ledger.Step && r.GetFinding().GetKind() != ledger.Step:
@@ -123,7 +125,7 @@ func addOccurrences(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, list 
 				continue
 			}
 			if len(d.Occurrences) == 0 {
-				_, j := machine.Outcome(r)
+				_, j := state.Outcome(r)
 				d.AllowedActions = j.GetAllowedActions()
 			}
 			if len(d.Occurrences) < int(req.GetOccurrences()) {
@@ -135,7 +137,7 @@ func addOccurrences(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, list 
 	}
 	// A shard that a split has made passes on the withdrawals whose findings its parent has. MergeDeviations applies them.
 	for _, r := range withdrawals {
-		if d := known[keyOfReport(r)]; machine.Origin() != nil && req.GetPeriods() != nil && len(d.Occurrences) < int(req.GetOccurrences())+maxWithdrawals {
+		if d := known[keyOfReport(r)]; state.Origin() != nil && req.GetPeriods() != nil && len(d.Occurrences) < int(req.GetOccurrences())+maxWithdrawals {
 			d.Occurrences = append(d.Occurrences, &spexv1.Occurrence{Instance: r.GetStep().GetKey().GetId(), Seq: r.GetStep().GetSeq(), Time: timestampOf(r.GetTime()), Withdrawn: true})
 		}
 	}

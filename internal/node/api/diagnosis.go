@@ -7,7 +7,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/storage/settings"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -57,7 +56,7 @@ func (c *checks) texts(field string, values ...string) {
 }
 
 // LinkTraces gives each step that has a trace its link, if the cluster has the setting trace_url. A step may be nil.
-func LinkTraces(s fsm.Settings, steps ...*spexv1.Step) {
+func LinkTraces(s settings.Settings, steps ...*spexv1.Step) {
 	for _, st := range steps {
 		if st.GetTraceId() != "" {
 			escaped := strings.ReplaceAll(url.QueryEscape(st.TraceId), "+", "%20")

@@ -7,17 +7,20 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // explain returns the field explanation of a step. j is its judgement as the response has it.
-func (w *originWords) explain(o fsm.Outcome, j *typesv1.Judgement) string {
+func (w *originWords) explain(o judge.Outcome, j *typesv1.Judgement) string {
 	if o.Findings == nil {
 		return explainOutcome(o, j) + w.of(o, j)
 	}
@@ -34,7 +37,7 @@ func (w *originWords) explain(o fsm.Outcome, j *typesv1.Judgement) string {
 }
 
 // explainOutcome returns the explanation without the sentence about the origin.
-func explainOutcome(o fsm.Outcome, j *typesv1.Judgement) string {
+func explainOutcome(o judge.Outcome, j *typesv1.Judgement) string {
 	switch {
 	case o.Conformance == conformance.OK, o.Conformance == "":
 		return ""
@@ -55,7 +58,7 @@ type originWords struct {
 }
 
 // of returns the sentence about the origin of a step with a leading blank, and "" if there is no origin.
-func (w *originWords) of(o fsm.Outcome, j *typesv1.Judgement) string {
+func (w *originWords) of(o judge.Outcome, j *typesv1.Judgement) string {
 	how := " The instance left the specification at step "
 	switch {
 	case o.Origin == nil:
@@ -90,12 +93,12 @@ func explainMove(c string, late, passed bool) string {
 }
 
 // explainReportedMove is explainMove for the step of a report, as its history has it now.
-func explainReportedMove(machine *fsm.Shard, r *statev1.ReportRecord) string {
+func explainReportedMove(state *fsm.Shard, r *statev1.ReportRecord) string {
 	if !r.GetRevisable() {
 		return ""
 	}
-	ref := fsm.StepRefOf(r.GetStep())
-	v, _, ok := machine.InstanceWith(ref.Key, func(_, _ uint64) (from, through uint64) { return ref.Seq, ref.Seq })
+	ref := machine.StepRefOf(r.GetStep())
+	v, _, ok := state.InstanceWith(ref.Key, func(_, _ uint64) (from, through uint64) { return ref.Seq, ref.Seq })
 	if !ok || v.Incarnation != ref.Incarnation {
 		return ""
 	}
@@ -141,12 +144,12 @@ func lostSteps(records []*statev1.LostStepRecord) (list []*spexv1.LostStep) {
 }
 
 // onlyLost returns the error for an identifier that has lost steps and no instance.
-func onlyLost(key fsm.Key, records []*statev1.LostStepRecord) error {
+func onlyLost(key machine.Key, records []*statev1.LostStepRecord) error {
 	actions := make([]string, len(records))
 	for i, l := range records {
 		actions[i] = cmp.Or(l.GetTransition().GetAction(), l.GetTransition().GetTo())
 	}
-	return fsm.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
+	return refusal.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
 		"there is no instance %q in the namespace %q. These held steps waited for it in vain and are lost: %s. Initialise the instance, and send them again under the same request ids",
 		key.ID, key.Namespace, wording.List(actions, "and"))
 }

@@ -5,10 +5,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -59,7 +61,7 @@ func FindForbidden(def *typesv1.Specification, content []model.Transition, settl
 	if len(f.steps) == 0 || ask.GetAction() != spexv1.Forbidden_ACTION_REFUSE {
 		return f, nil
 	}
-	return nil, fsm.Errorf(typesv1.Reason_REASON_MODEL_NOT_EQUIVALENT, "the model of %q has %s that the specification forbids:%s\nFix the program and leave these transitions out of the model, or accept them with an owner and a reason (--force)",
+	return nil, refusal.Errorf(typesv1.Reason_REASON_MODEL_NOT_EQUIVALENT, "the model of %q has %s that the specification forbids:%s\nFix the program and leave these transitions out of the model, or accept them with an owner and a reason (--force)",
 		def.GetName(), count(len(f.steps)), f.lines())
 }
 
@@ -85,7 +87,7 @@ func forbiddenIn(def *typesv1.Specification, s *spec.Specification, content []mo
 
 // Warnings describes the transitions that a model allows although they look wrong and nobody has accepted them, at most
 // MaxListedTransitions.
-func Warnings(catalog *fsm.Catalog, v fsm.SpecView) (list []string) {
+func Warnings(catalog *catalog.Catalog, v catalog.SpecView) (list []string) {
 	content, _, _ := catalog.ModelTransitions(v.Key)
 	table, settled, byName := lookup.New(v.Definition), Settled(catalog, v.Key), lookup.Judges(v.Definition)
 	var match lookup.Match
@@ -153,7 +155,7 @@ func (f *Forbidden) accept(i *statev1.ModelImport) {
 
 // Settled returns a function that reports whether somebody has accepted a transition of
 // the model.
-func Settled(catalog *fsm.Catalog, key fsm.SpecKey) func(model.Transition) bool {
+func Settled(catalog *catalog.Catalog, key machine.SpecKey) func(model.Transition) bool {
 	return func(t model.Transition) bool {
 		r, reviewed := catalog.Review(key, t)
 		return reviewed && r.Accepted

@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -68,7 +69,7 @@ const maxNamed = 10
 // for the initialisation.
 func NoInstance(namespace, id string, waiting []*fsm.HeldView) error {
 	if len(waiting) == 0 {
-		return fsm.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q", id, namespace)
+		return refusal.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q", id, namespace)
 	}
 	var names []string
 	for _, h := range waiting[:min(len(waiting), maxNamed)] {
@@ -77,7 +78,7 @@ func NoInstance(namespace, id string, waiting []*fsm.HeldView) error {
 	if more := len(waiting) - maxNamed; more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
-	return fsm.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
+	return refusal.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
 		"there is no instance %q in the namespace %q yet. These steps wait for its initialisation, the first of them until %s: %s",
 		id, namespace, waiting[0].Until.UTC().Format("2006-01-02 15:04:05 MST"), strings.Join(names, ", "))
 }

@@ -3,7 +3,8 @@ package api
 import (
 	"slices"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -32,7 +33,7 @@ func CheckImport(r *spexv1.ImportModelRequest) error {
 // leaves them out: the caller is responsible for the transitions that it names. If the model
 // continues to learn, the forbidden transitions count as learned, unless the request accepts them
 // explicitly.
-func Import(catalog *fsm.Catalog, v fsm.SpecView, req *spexv1.ImportModelRequest) (content *statev1.ModelImport, forbidden []*typesv1.Transition, err error) {
+func Import(catalog *catalog.Catalog, v catalog.SpecView, req *spexv1.ImportModelRequest) (content *statev1.ModelImport, forbidden []*typesv1.Transition, err error) {
 	content = &statev1.ModelImport{Transitions: req.GetTransitions(), Learning: req.GetLearning(), Replace: req.GetMode() == spexv1.ImportMode_IMPORT_MODE_REPLACE}
 	known, _, _ := catalog.ModelTransitions(v.Key)
 	all := model.Union(ModelTransitions(req.GetTransitions()))
@@ -62,13 +63,13 @@ func Import(catalog *fsm.Catalog, v fsm.SpecView, req *spexv1.ImportModelRequest
 // Narrows reports whether a seal of the model reduces it to the transitions that have happened.
 // This is the case if the model began with the transitions of its specification and is in the mode
 // sealed. Such a model is in this mode from the beginning.
-func Narrows(v fsm.SpecView) bool {
+func Narrows(v catalog.SpecView) bool {
 	return v.Model.Mode == typesv1.ModelMode_MODEL_MODE_SEALED && v.Definition.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION
 }
 
 // Narrow returns the import that reduces a model to the transitions that have happened or
 // that somebody accepted. It returns nil if nothing has happened yet.
-func Narrow(catalog *fsm.Catalog, key fsm.SpecKey, counts Counts) *spexv1.ImportModelRequest {
+func Narrow(catalog *catalog.Catalog, key machine.SpecKey, counts Counts) *spexv1.ImportModelRequest {
 	if len(counts) == 0 {
 		return nil
 	}

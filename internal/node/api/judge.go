@@ -5,28 +5,32 @@ import (
 	"fmt"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // ModelKey names a version of a model in the cache of a judge.
 type ModelKey struct {
-	Spec    fsm.SpecKey
+	Spec    machine.SpecKey
 	Version uint64
 }
 
 // Checker returns the checker of the version of a model that v names, from the cache if
 // possible. It fails with REASON_MODEL_CHANGED if the catalog has another version.
-func Checker[P comparable](cache *model.Cache[ModelKey, P], catalog *fsm.Catalog, v fsm.SpecView) (*model.Checker, error) {
+func Checker[P comparable](cache *model.Cache[ModelKey, P], catalog *catalog.Catalog, v catalog.SpecView) (*model.Checker, error) {
 	key := ModelKey{v.Key, v.Model.Version}
 	if c, ok := cache.Checker(key); ok {
 		return c, nil
 	}
 	transitions, m, ok := catalog.ModelTransitions(v.Key)
 	if !ok || m.Version != v.Model.Version {
-		return nil, fsm.Errorf(typesv1.Reason_REASON_MODEL_CHANGED, "the model of %q has changed during the call: try again", v.Key.Name)
+		return nil, refusal.Errorf(typesv1.Reason_REASON_MODEL_CHANGED, "the model of %q has changed during the call: try again", v.Key.Name)
 	}
 	s, err := spec.FromProto(v.Definition)
 	if err != nil {
@@ -56,9 +60,9 @@ func Evidence(machine *fsm.Shard, c fsm.Case) (model.Versions, error) {
 //
 // Nodes of earlier releases do not know the allowed actions: the command has them only at the feature
 // level of this release.
-func RecordVerdict(cluster fsm.Cluster, c fsm.Case, j model.Judgement) *statev1.Command {
+func RecordVerdict(cluster catalog.Cluster, c fsm.Case, j model.Judgement) *statev1.Command {
 	var allowed []string
-	if j.AllowedActions != nil && cluster.FeatureLevel >= fsm.LevelCallers {
+	if j.AllowedActions != nil && cluster.FeatureLevel >= feature.Callers {
 		allowed = *j.AllowedActions
 	}
 	return &statev1.Command{Kind: &statev1.Command_RecordVerdict{RecordVerdict: &statev1.RecordVerdict{Step: c.Ref.Proto(), Judgement: &typesv1.Judgement{
@@ -70,7 +74,7 @@ func RecordVerdict(cluster fsm.Cluster, c fsm.Case, j model.Judgement) *statev1.
 
 // JudgeDeviations returns the commands that record joint judgements. judged has the judgements
 // about the first deviations in task.Next, in the same order.
-func JudgeDeviations(key fsm.SpecKey, task fsm.JointTask, judged []*typesv1.JointJudgement) []*statev1.Command {
+func JudgeDeviations(key machine.SpecKey, task catalog.JointTask, judged []*typesv1.JointJudgement) []*statev1.Command {
 	cmds := make([]*statev1.Command, len(judged))
 	for i, t := range transitions(task.Next[:len(judged)]) {
 		cmds[i] = &statev1.Command{Principal: "spex/judge", Kind: &statev1.Command_JudgeDeviation{JudgeDeviation: &statev1.JudgeDeviation{

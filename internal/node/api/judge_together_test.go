@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -31,7 +31,7 @@ func TestJudgeTogether(t *testing.T) {
 	}
 	cFrom := func(state string) model.Transition { return model.Transition{From: state, Action: "c", To: "3"} }
 	harmless := []model.Transition{{From: "2", Action: "b", To: "end"}, {From: "1x", Action: "b", To: "end"}, {From: "2", Action: "c", To: "end"}}
-	task := fsm.JointTask{ModelVersion: 4, PendingVersion: 7, Pending: harmless, Next: []model.Transition{
+	task := catalog.JointTask{ModelVersion: 4, PendingVersion: 7, Pending: harmless, Next: []model.Transition{
 		cFrom("1"), {From: "3", Action: "evil", To: "3"}, cFrom("1x"), cFrom("1y"), {From: "1y", Action: "b", To: "end"},
 	}}
 	got := JudgeTogether(task, func() bool { return false }, model.NewChecker(s, list))
@@ -57,7 +57,7 @@ func TestJudgeTogether(t *testing.T) {
 
 // copies returns a task whose last deviation violates the specification together with all n pending ones: each
 // copy of a state needs its own deviation.
-func copies(t *testing.T, n int) (fsm.JointTask, *model.Checker) {
+func copies(t *testing.T, n int) (catalog.JointTask, *model.Checker) {
 	def := &typesv1.Specification{Name: "b2", InitialState: "0", Transitions: []*typesv1.Transition{
 		{From: "0", Action: "a", To: "1"}, {From: "0", Action: "a", To: "2"}, {From: "1", Action: "b", To: "3"}, {From: "2", Action: "b", To: "3"}, {From: "2", Action: "c", To: "3"},
 	}}
@@ -66,7 +66,7 @@ func copies(t *testing.T, n int) (fsm.JointTask, *model.Checker) {
 		t.Fatal(err)
 	}
 	list := []model.Transition{model.Init("0"), {From: "0", Action: "a", To: "2"}, {From: "2", Action: "b", To: "3"}, {From: "2", Action: "c", To: "3"}}
-	task := fsm.JointTask{ModelVersion: 1}
+	task := catalog.JointTask{ModelVersion: 1}
 	for i := range n + 1 {
 		state := fmt.Sprintf("1x%04d", i)
 		list = append(list, model.Transition{From: "0", Action: "a", To: state}, model.Transition{From: state, Action: "b", To: "3"})

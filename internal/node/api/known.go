@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -23,7 +23,7 @@ func checkKnown(what string, m proto.Message) error {
 		path = " in " + path[1:]
 	}
 	number, _, _ := protowire.ConsumeTag(unknown)
-	return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
+	return refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
 		"%s has fields that this server does not know (field number %d%s): upgrade the server, or leave these fields out", what, number, path)
 }
 

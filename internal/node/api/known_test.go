@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/testkit/filled"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -40,13 +40,13 @@ func eachMessage(m protoreflect.Message, path string, depth int, visit func(prot
 func refusesUnknown[M proto.Message](t *testing.T, root M, check func(M) error) {
 	t.Run(string(proto.MessageName(root)), func(t *testing.T) {
 		eachMessage(root.ProtoReflect(), "", 6, func(m protoreflect.Message, where string) {
-			if err := check(proto.CloneOf(root)); fsm.ReasonOf(err) == typesv1.Reason_REASON_FEATURE_LEVEL {
+			if err := check(proto.CloneOf(root)); refusal.ReasonOf(err) == typesv1.Reason_REASON_FEATURE_LEVEL {
 				t.Errorf("no unknown field%s: got %v", where, err)
 			}
 			m.SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 1023, protowire.VarintType), 1))
 			defer m.SetUnknown(nil)
 			err := check(proto.CloneOf(root))
-			if fsm.ReasonOf(err) != typesv1.Reason_REASON_FEATURE_LEVEL || !strings.Contains(err.Error(), "(field number 1023"+where+")") {
+			if refusal.ReasonOf(err) != typesv1.Reason_REASON_FEATURE_LEVEL || !strings.Contains(err.Error(), "(field number 1023"+where+")") {
 				t.Errorf("an unknown field%s: got %v", where, err)
 			}
 		})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -33,7 +34,7 @@ func TestPagesInTheOrderOfTime(t *testing.T) {
 	if got := strings.Join(pages, ","); got != ",,d,c" {
 		t.Errorf("the pages are %q", got)
 	}
-	if _, err := r.List(t.Context(), req, "a", &spexv1.ReadInfo{}); fsm.ReasonOf(err) != invalid {
+	if _, err := r.List(t.Context(), req, "a", &spexv1.ReadInfo{}); refusal.ReasonOf(err) != invalid {
 		t.Errorf("the token of a list by id: %v", err)
 	}
 }
@@ -141,7 +142,7 @@ func TestAFailedReadNeverMeansAbsent(t *testing.T) {
 		if e := ErrorOf(err); e == nil || e.Reason != typesv1.Reason_REASON_UNAVAILABLE || !RetryElsewhere(e) || !strings.Contains(e.Message, errDisk.Error()) {
 			t.Errorf("%s: %v, %v", name, resp, err)
 		}
-		if resp, err := r.Count(&spexv1.CountInstancesRequest{Namespace: "default"}, &spexv1.ReadInfo{}); fsm.ReasonOf(err) != typesv1.Reason_REASON_UNAVAILABLE {
+		if resp, err := r.Count(&spexv1.CountInstancesRequest{Namespace: "default"}, &spexv1.ReadInfo{}); refusal.ReasonOf(err) != typesv1.Reason_REASON_UNAVAILABLE {
 			t.Errorf("counts after %s: %v, %v", name, resp, err)
 		}
 	}

@@ -7,6 +7,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/verdict/conformance"
@@ -52,7 +55,7 @@ func Instance(shard uint32, v *fsm.InstanceView) *spexv1.Instance {
 
 // Deviation converts a distinct deviation of one shard for an answer. The function Note adds the
 // rejection and the joint judgement.
-func Deviation(d fsm.DeviationView) *spexv1.DeviationInfo {
+func Deviation(d judge.DeviationView) *spexv1.DeviationInfo {
 	return &spexv1.DeviationInfo{
 		Spec: d.Spec.Name, SpecVersion: d.Spec.Version,
 		Transition: &typesv1.Transition{From: d.Transition.From, Action: d.Transition.Action, To: d.Transition.To},
@@ -66,7 +69,7 @@ func Deviation(d fsm.DeviationView) *spexv1.DeviationInfo {
 
 // Note adds to a deviation what the catalog knows about it: its rejection, if there is one, and the
 // judgement about it together with the deviations before it.
-func Note(catalog *fsm.Catalog, key fsm.SpecKey, d *spexv1.DeviationInfo) {
+func Note(catalog *catalog.Catalog, key machine.SpecKey, d *spexv1.DeviationInfo) {
 	t := ModelTransitions([]*typesv1.Transition{d.GetTransition()})[0]
 	if d.Joint = catalog.Joint(key, t); d.Joint.GetJoint() && d.Conformance != conformance.Forbidden {
 		d.Conformance, d.Explanation, d.Allowed = conformance.Of(conformance.Facts{Proven: true}), d.Joint.GetExplanation(), false
@@ -78,7 +81,7 @@ func Note(catalog *fsm.Catalog, key fsm.SpecKey, d *spexv1.DeviationInfo) {
 
 // ModelInfo describes a model for an answer. It does not state whether the model is equivalent.
 // shards is the number of shards that work with the model.
-func ModelInfo(m fsm.ModelStatus, shards uint32) *spexv1.ModelInfo {
+func ModelInfo(m catalog.ModelStatus, shards uint32) *spexv1.ModelInfo {
 	return &spexv1.ModelInfo{
 		Spec: m.Key.Name, SpecVersion: m.Key.Version, Mode: m.Mode, Version: m.Version, ModeRevision: m.ModeRevision,
 		Transitions: uint32(m.Transitions), Deviations: uint32(m.Deviations), AcknowledgedShards: uint32(len(m.Acknowledged)), Shards: shards,
@@ -91,14 +94,14 @@ func ModelInfo(m fsm.ModelStatus, shards uint32) *spexv1.ModelInfo {
 const maxListedCheck = 2_000
 
 // CheckedInList reports whether a list of models compares the model of v with its specification.
-func CheckedInList(v fsm.SpecView) bool {
+func CheckedInList(v catalog.SpecView) bool {
 	return v.Model.Transitions <= maxListedCheck && len(v.Definition.GetTransitions()) <= maxListedCheck
 }
 
 // Model returns the answer to GetModel without its ModelInfo, and sets v.Model to the status of the
 // model at the moment when its transitions were read. The answer has activities and coverage only
 // if counts is not nil.
-func Model(catalog *fsm.Catalog, v *fsm.SpecView, counts Counts) *spexv1.GetModelResponse {
+func Model(catalog *catalog.Catalog, v *catalog.SpecView, counts Counts) *spexv1.GetModelResponse {
 	list, m, _ := catalog.ModelTransitions(v.Key)
 	v.Model = m
 	resp := &spexv1.GetModelResponse{Transitions: transitions(list), Warnings: Warnings(catalog, *v)}

@@ -4,10 +4,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/filled"
 	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -40,7 +41,7 @@ func TestEveryFieldOfAnObservationNeedsItsLevel(t *testing.T) {
 			continue // see TestVersionAndProcessNeedTheirLevel
 		}
 		filled.Field(r, fields.Get(i), "text")
-		level := uint32(fsm.LevelRules)
+		level := uint32(feature.Rules)
 		if r.Reading != nil {
 			level = feature.SeveralStreams // that of its newest field
 		} else if r.Past != nil {
@@ -48,8 +49,8 @@ func TestEveryFieldOfAnObservationNeedsItsLevel(t *testing.T) {
 		} else if protocol.AboutRows(r) {
 			level = feature.Past
 		}
-		below, from := CheckStep(fsm.Cluster{FeatureLevel: level - 1}, r), CheckStep(fsm.Cluster{FeatureLevel: level}, r)
-		if fsm.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil || StepCommand(r, nil).GetStep().GetObservation() == nil {
+		below, from := CheckStep(catalog.Cluster{FeatureLevel: level - 1}, r), CheckStep(catalog.Cluster{FeatureLevel: level}, r)
+		if refusal.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil || StepCommand(r, nil).GetStep().GetObservation() == nil {
 			t.Errorf("%s: %v below the level, %v from it on", fields.Get(i).Name(), below, from)
 		}
 	}
@@ -59,7 +60,7 @@ func TestProvenanceIsDroppedBelowItsLevel(t *testing.T) {
 	for _, r := range []*spexv1.TransitionRequest{{Sender: &typesv1.Sender{Release: "1"}}, {TraceId: "t"}, {Transaction: &typesv1.Transaction{Id: "7"}}} {
 		r.Action, r.ToState = "go", "on"
 		for _, level := range []uint32{feature.Senders, feature.Senders - 1} {
-			err := CheckStep(fsm.Cluster{FeatureLevel: level}, r)
+			err := CheckStep(catalog.Cluster{FeatureLevel: level}, r)
 			stamp := StepCommand(r, nil).GetStep().GetStamp()
 			if err != nil || (stamp != "") != (level == feature.Senders) {
 				t.Errorf("level %d: stamp %q, %v", level, stamp, err)
@@ -83,8 +84,8 @@ func TestAReadingNeedsTheLevelOfItsFields(t *testing.T) {
 		{Mapping: 1, Skipped: true}:   feature.AllHoles,
 	} {
 		r := &spexv1.TransitionRequest{Action: "go", Reading: reading}
-		below, from := CheckStep(fsm.Cluster{FeatureLevel: level - 1}, r), CheckStep(fsm.Cluster{FeatureLevel: level}, r)
-		if fsm.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil {
+		below, from := CheckStep(catalog.Cluster{FeatureLevel: level - 1}, r), CheckStep(catalog.Cluster{FeatureLevel: level}, r)
+		if refusal.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil {
 			t.Errorf("%v: %v below the level, %v from it on", reading, below, from)
 		}
 	}
@@ -93,8 +94,8 @@ func TestAReadingNeedsTheLevelOfItsFields(t *testing.T) {
 func TestAPastNeedsTheLevelOfItsFields(t *testing.T) {
 	for past, level := range map[*typesv1.Past]uint32{{More: true}: feature.Past, {FinalAction: "commit"}: feature.FinalAction} {
 		r := &spexv1.TransitionRequest{Action: "go", Past: past}
-		below, from := CheckStep(fsm.Cluster{FeatureLevel: level - 1}, r), CheckStep(fsm.Cluster{FeatureLevel: level}, r)
-		if fsm.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil {
+		below, from := CheckStep(catalog.Cluster{FeatureLevel: level - 1}, r), CheckStep(catalog.Cluster{FeatureLevel: level}, r)
+		if refusal.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil {
 			t.Errorf("%v: %v below the level, %v from it on", past, below, from)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
 )
@@ -28,8 +28,8 @@ func TestCheckPlacementRequests(t *testing.T) {
 		"pause":            {CheckPlacement(&spexv1.SetPlacementRequest{Paused: &yes}), ""},
 		"nothing":          {CheckPlacement(&spexv1.SetPlacementRequest{}), "the request changes nothing"},
 		"default silence":  {CheckPlacement(&spexv1.SetPlacementRequest{DeadAfter: durationpb.New(0)}), ""},
-		"least silence":    {CheckPlacement(&spexv1.SetPlacementRequest{DeadAfter: durationpb.New(fsm.MinDeadAfter)}), ""},
-		"short silence":    {CheckPlacement(&spexv1.SetPlacementRequest{DeadAfter: durationpb.New(fsm.MinDeadAfter - 1)}), "dead_after is 999.999999ms"},
+		"least silence":    {CheckPlacement(&spexv1.SetPlacementRequest{DeadAfter: durationpb.New(catalog.MinDeadAfter)}), ""},
+		"short silence":    {CheckPlacement(&spexv1.SetPlacementRequest{DeadAfter: durationpb.New(catalog.MinDeadAfter - 1)}), "dead_after is 999.999999ms"},
 		"negative silence": {CheckPlacement(&spexv1.SetPlacementRequest{DeadAfter: durationpb.New(-time.Hour)}), "dead_after is -1h0m0s"},
 		"invalid silence":  {CheckPlacement(&spexv1.SetPlacementRequest{DeadAfter: &durationpb.Duration{Seconds: 1, Nanos: -1}}), "dead_after"},
 		"no replicas":      {CheckPlacement(&spexv1.SetPlacementRequest{Replicas: &none}), "replicas is 0"},

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/query"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -34,7 +36,7 @@ func (r *Reader) readFailure() error {
 	if err == nil {
 		return nil
 	}
-	e := fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "this replica of shard %d cannot read its instances: %v", r.ID, err)
+	e := refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "this replica of shard %d cannot read its instances: %v", r.ID, err)
 	e.Shard = r.ID
 	return e
 }
@@ -43,7 +45,7 @@ func (r *Reader) readFailure() error {
 // shard may have applied entries since the caller created info. With the older index, a client
 // could later be given an older state of the instance than the one it has seen.
 func (r *Reader) instance(namespace, id string, steps fsm.StepChoice, info *spexv1.ReadInfo) (*fsm.InstanceView, error) {
-	key := fsm.Key{Namespace: namespace, ID: id}
+	key := machine.Key{Namespace: namespace, ID: id}
 	v, index, ok := r.Machine.InstanceWith(key, steps)
 	var held []*fsm.HeldView
 	if !ok {
@@ -137,7 +139,7 @@ func (r *Reader) History(req *spexv1.GetHistoryRequest, info *spexv1.ReadInfo, t
 	case !page.continues:
 		return nil, BadPageToken()
 	case page.incarnation != v.Incarnation:
-		return nil, fsm.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the instance %q was initialised again between two pages: read its history from the beginning", req.GetId())
+		return nil, refusal.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the instance %q was initialised again between two pages: read its history from the beginning", req.GetId())
 	}
 	next := page.beginning(v.FirstKept, v.Seq)
 	for {
@@ -162,5 +164,5 @@ func (r *Reader) History(req *spexv1.GetHistoryRequest, info *spexv1.ReadInfo, t
 
 // BadPageToken returns the error for a page token that the call did not return.
 func BadPageToken() error {
-	return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the page_token is not valid for this call: give the next_page_token of the previous response, or leave page_token empty to begin with the first page")
+	return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the page_token is not valid for this call: give the next_page_token of the previous response, or leave page_token empty to begin with the first page")
 }

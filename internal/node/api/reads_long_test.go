@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -17,7 +17,7 @@ func TestPagesOfALongHistory(t *testing.T) {
 	const steps, kept = 1100, 1000
 	r := newReader(t)
 	r.Machine.SetCacheBytes(0)
-	entry := &statev1.Entry{FeatureLevel: fsm.FeatureLevel, TimeUnixNano: r.Now().UnixNano()}
+	entry := &statev1.Entry{FeatureLevel: feature.Newest, TimeUnixNano: r.Now().UnixNano()}
 	var want []string
 	for n := range steps {
 		want = append(want, fmt.Sprint("a", n%7))

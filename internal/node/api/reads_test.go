@@ -11,8 +11,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -22,9 +25,9 @@ import (
 // and b one. Each command is applied a second after the one before it.
 func newReader(t *testing.T) *Reader { return newReaderOn(t, fsm.NewShard()) }
 
-func newReaderOn(t *testing.T, machine *fsm.Shard) *Reader {
+func newReaderOn(t *testing.T, state *fsm.Shard) *Reader {
 	t.Helper()
-	payload, _, err := fsm.NewPayload(&statev1.SpecificationContent{Model: &statev1.ModelContent{}, Specification: &typesv1.Specification{
+	payload, _, err := machine.NewPayload(&statev1.SpecificationContent{Model: &statev1.ModelContent{}, Specification: &typesv1.Specification{
 		Name: "loop", InitialState: "s", Transitions: []*typesv1.Transition{{From: "s", Action: "a", To: "s"}},
 	}})
 	if err != nil {
@@ -42,16 +45,16 @@ func newReaderOn(t *testing.T, machine *fsm.Shard) *Reader {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for i, cmd := range cmds {
 		now = now.Add(time.Second)
-		entry, err := proto.Marshal(&statev1.Entry{FeatureLevel: fsm.FeatureLevel, TimeUnixNano: now.UnixNano(), Commands: []*statev1.Command{cmd}})
+		entry, err := proto.Marshal(&statev1.Entry{FeatureLevel: feature.Newest, TimeUnixNano: now.UnixNano(), Commands: []*statev1.Command{cmd}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		results, err := machine.Apply(uint64(i+1), entry)
+		results, err := state.Apply(uint64(i+1), entry)
 		if err != nil || results[0].Err != nil {
 			t.Fatalf("command %d: %v, %v", i, err, results)
 		}
 	}
-	return &Reader{ID: 7, Machine: machine, Queries: &query.Cache{}, Now: func() time.Time { return now }}
+	return &Reader{ID: 7, Machine: state, Queries: &query.Cache{}, Now: func() time.Time { return now }}
 }
 
 // plainTokens are history tokens that people can read.
@@ -109,7 +112,7 @@ func TestHistoriesThatAreRefused(t *testing.T) {
 		{"a", "1000 2", typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND},
 	} {
 		_, err := r.History(&spexv1.GetHistoryRequest{Namespace: "default", Id: tt.id, PageSize: 1, PageToken: tt.token}, &spexv1.ReadInfo{}, plainTokens{})
-		if fsm.ReasonOf(err) != tt.want {
+		if refusal.ReasonOf(err) != tt.want {
 			t.Errorf("%s with the token %q: %v, want %v", tt.id, tt.token, err, tt.want)
 		}
 	}
@@ -143,7 +146,7 @@ func TestPagesOfAList(t *testing.T) {
 			t.Errorf("%v after %q: %q, want %q", tt.req, tt.after, got, tt.want)
 		}
 	}
-	if _, err := r.List(t.Context(), &spexv1.ListInstancesRequest{Namespace: "default", PageSize: 1, Where: "("}, "", &spexv1.ReadInfo{}); fsm.ReasonOf(err) != invalid {
+	if _, err := r.List(t.Context(), &spexv1.ListInstancesRequest{Namespace: "default", PageSize: 1, Where: "("}, "", &spexv1.ReadInfo{}); refusal.ReasonOf(err) != invalid {
 		t.Errorf("an expression that is none: %v", err)
 	}
 	ended, cancel := context.WithCancel(t.Context())

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -392,7 +392,7 @@ func TestEveryLimitOfEveryField(t *testing.T) {
 					m := proto.Clone(rules.valid)
 					setField(m, field, v.value)
 					err := rules.check(m)
-					if got := fsm.ReasonOf(err); got != v.want || err != nil && v.want == fine {
+					if got := refusal.ReasonOf(err); got != v.want || err != nil && v.want == fine {
 						t.Fatalf("got %v (%v), want %v", got, err, v.want)
 					}
 					if err == nil {
@@ -435,14 +435,14 @@ func TestNamedRequests(t *testing.T) {
 	for _, field := range []string{"name", "spec"} {
 		for _, v := range specNames {
 			namespace := ""
-			if got := fsm.ReasonOf(CheckNamed(&namespace, field, v.value.(string))); got != v.want {
+			if got := refusal.ReasonOf(CheckNamed(&namespace, field, v.value.(string))); got != v.want {
 				t.Errorf("%s %s: %v, want %v", field, v.name, got, v.want)
 			}
 		}
 	}
 	for _, v := range namespaces {
 		namespace := v.value.(string)
-		if got := fsm.ReasonOf(CheckNamespace(&namespace)); got != v.want {
+		if got := refusal.ReasonOf(CheckNamespace(&namespace)); got != v.want {
 			t.Errorf("namespace %s: %v, want %v", v.name, got, v.want)
 		}
 		if v.name == "empty" && namespace != "default" {
@@ -462,7 +462,7 @@ func TestEventTimeZeroIsNoTime(t *testing.T) {
 func TestUnknownFieldsCountTowardTheCommand(t *testing.T) {
 	r := &spexv1.InitInstanceRequest{Spec: "s", Id: "i"}
 	r.ProtoReflect().SetUnknown(append([]byte{0xfa, 0x7f, 0x80, 0x80, 0x04}, make([]byte, 64<<10)...))
-	if got := fsm.ReasonOf(CheckInit(r, uuids)); got != limit {
+	if got := refusal.ReasonOf(CheckInit(r, uuids)); got != limit {
 		t.Errorf("got %v", got)
 	}
 }
@@ -476,7 +476,7 @@ func TestAfter(t *testing.T) {
 		"the request id of the step itself": {Id: "i", Action: "a", RequestId: "own", After: []string{"b", "own"}},
 		"together with expected_seq":        {Id: "i", Action: "a", ToState: "s", ExpectedSeq: 2, After: []string{"b"}},
 	} {
-		if err := CheckTransition(r, uuids); fsm.ReasonOf(err) != invalid || !strings.Contains(err.Error(), what) {
+		if err := CheckTransition(r, uuids); refusal.ReasonOf(err) != invalid || !strings.Contains(err.Error(), what) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -506,7 +506,7 @@ func TestUntimedRequestIDSaysWhatWouldHelp(t *testing.T) {
 // TestAnOrderByTimeHasOnePage, unless the request asks for more.
 func TestAnOrderByTimeHasOnePage(t *testing.T) {
 	r := &spexv1.ListInstancesRequest{Order: spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, PageToken: "x"}
-	if err := CheckList(r); fsm.ReasonOf(err) != typesv1.Reason_REASON_INVALID_ARGUMENT || !strings.Contains(err.Error(), "page_token") {
+	if err := CheckList(r); refusal.ReasonOf(err) != typesv1.Reason_REASON_INVALID_ARGUMENT || !strings.Contains(err.Error(), "page_token") {
 		t.Errorf("got %v", err)
 	}
 	if r.Paged = true; CheckList(r) != nil {

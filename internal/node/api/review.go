@@ -9,10 +9,12 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -26,31 +28,31 @@ const reviewAttempts = 8
 // way.
 type Review struct {
 	// Catalog has what this process knows of the models.
-	Catalog *fsm.Catalog
+	Catalog *catalog.Catalog
 	// Spec finds a version of a specification with its newest model. Version 0 stands for the
 	// newest version.
-	Spec func(ctx context.Context, namespace, name string, version uint64) (fsm.SpecView, error)
+	Spec func(ctx context.Context, namespace, name string, version uint64) (catalog.SpecView, error)
 	// Seen returns an error if list has a transition by which no step has deviated. Managers
 	// implement it with Unseen and NotSeen.
-	Seen func(ctx context.Context, key fsm.SpecKey, list []*typesv1.Transition) error
+	Seen func(ctx context.Context, key machine.SpecKey, list []*typesv1.Transition) error
 	// Compare calls the function Compare for the model of a specification, with a time limit.
-	Compare func(ctx context.Context, v fsm.SpecView, list []*typesv1.Transition) (before, after *Comparison, err error)
+	Compare func(ctx context.Context, v catalog.SpecView, list []*typesv1.Transition) (before, after *Comparison, err error)
 	// Change sends a command to the catalog, and returns the result.
-	Change func(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error)
+	Change func(ctx context.Context, cmd *statev1.Command) (*catalog.Result, error)
 }
 
 // Accept adds transitions to a model if the result is Acceptable, or if the request forces it. The
 // caller adds the ModelInfo of v to the answer.
-func (r *Review) Accept(ctx context.Context, req *spexv1.AcceptDeviationsRequest) (v fsm.SpecView, resp *spexv1.AcceptDeviationsResponse, err error) {
+func (r *Review) Accept(ctx context.Context, req *spexv1.AcceptDeviationsRequest) (v catalog.SpecView, resp *spexv1.AcceptDeviationsResponse, err error) {
 	for attempt := 1; ; attempt++ {
 		v, resp, err = r.acceptOnce(ctx, req)
-		if fsm.ReasonOf(err) != typesv1.Reason_REASON_MODEL_CHANGED || attempt == reviewAttempts {
+		if refusal.ReasonOf(err) != typesv1.Reason_REASON_MODEL_CHANGED || attempt == reviewAttempts {
 			return v, resp, err
 		}
 	}
 }
 
-func (r *Review) acceptOnce(ctx context.Context, req *spexv1.AcceptDeviationsRequest) (v fsm.SpecView, resp *spexv1.AcceptDeviationsResponse, err error) {
+func (r *Review) acceptOnce(ctx context.Context, req *spexv1.AcceptDeviationsRequest) (v catalog.SpecView, resp *spexv1.AcceptDeviationsResponse, err error) {
 	if v, err = r.Spec(ctx, req.GetNamespace(), req.GetSpec(), req.GetSpecVersion()); err != nil {
 		return v, nil, err
 	}
@@ -91,7 +93,7 @@ func (r *Review) acceptOnce(ctx context.Context, req *spexv1.AcceptDeviationsReq
 
 // undecided leaves out the transitions that need no decision: the model learned or imported them, and
 // the specification allows them. They stay in the model, even if the acceptance ends.
-func (r *Review) undecided(v fsm.SpecView, list []*typesv1.Transition) ([]*typesv1.Transition, error) {
+func (r *Review) undecided(v catalog.SpecView, list []*typesv1.Transition) ([]*typesv1.Transition, error) {
 	content, _, _ := r.Catalog.ModelTransitions(v.Key)
 	kept := map[model.Transition]bool{}
 	for _, t := range ModelTransitions(list) {
@@ -101,7 +103,7 @@ func (r *Review) undecided(v fsm.SpecView, list []*typesv1.Transition) ([]*types
 			kept[t] = true
 		}
 	}
-	if len(kept) == 0 || r.Catalog.Cluster().FeatureLevel < fsm.LevelAnswers {
+	if len(kept) == 0 || r.Catalog.Cluster().FeatureLevel < feature.Answers {
 		return list, nil
 	}
 	found, err := FindForbidden(v.Definition, content, func(t model.Transition) bool { return !kept[t] }, nil)
@@ -115,7 +117,7 @@ func (r *Review) undecided(v fsm.SpecView, list []*typesv1.Transition) ([]*types
 }
 
 // preview answers a dry run. failed is the error of the comparison.
-func (r *Review) preview(v fsm.SpecView, before, after *Comparison, failed error) *spexv1.AcceptDeviationsResponse {
+func (r *Review) preview(v catalog.SpecView, before, after *Comparison, failed error) *spexv1.AcceptDeviationsResponse {
 	if failed == nil {
 		failed = Acceptable(v.Key.Name, before, after)
 	}
@@ -128,7 +130,7 @@ func (r *Review) preview(v fsm.SpecView, before, after *Comparison, failed error
 
 // Reject records that a reviewer found deviations to be wrong. The caller adds the ModelInfo of v
 // to the answer.
-func (r *Review) Reject(ctx context.Context, req *spexv1.RejectDeviationsRequest) (v fsm.SpecView, resp *spexv1.RejectDeviationsResponse, err error) {
+func (r *Review) Reject(ctx context.Context, req *spexv1.RejectDeviationsRequest) (v catalog.SpecView, resp *spexv1.RejectDeviationsResponse, err error) {
 	if v, err = r.Spec(ctx, req.GetNamespace(), req.GetSpec(), req.GetSpecVersion()); err != nil {
 		return v, nil, err
 	}
@@ -147,7 +149,7 @@ func (r *Review) Reject(ctx context.Context, req *spexv1.RejectDeviationsRequest
 // Withdraw returns the command that removes from a model the transitions whose acceptance has
 // expired, and nil if none has. A model that is being sealed keeps them. now decides only whether
 // the command is sent: when the catalog applies it, the time of the log counts.
-func Withdraw(m fsm.ModelStatus, now time.Time) *statev1.Command {
+func Withdraw(m catalog.ModelStatus, now time.Time) *statev1.Command {
 	if m.NextExpiry.IsZero() || m.Mode == typesv1.ModelMode_MODEL_MODE_SEALING || !now.After(m.NextExpiry) {
 		return nil
 	}
@@ -172,7 +174,7 @@ func Compare(c *model.Checker, list []*typesv1.Transition) (before, after *Compa
 
 // NotCompared is the error of a review whose comparison took too long.
 func NotCompared(name string) error {
-	return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "comparing the model of %q with its specification took too long: try again when the machine is less busy, or force the acceptance", name)
+	return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "comparing the model of %q with its specification took too long: try again when the machine is less busy, or force the acceptance", name)
 }
 
 // Acceptable returns an error with REASON_MODEL_NOT_EQUIVALENT if the model would not be equivalent
@@ -186,7 +188,7 @@ func Acceptable(name string, before, after *Comparison) error {
 	if len(after.Trace) > 0 {
 		trace = fmt.Sprintf(": it could do %s, which the specification does not allow", strings.Join(after.Trace, ", "))
 	}
-	return fsm.Errorf(typesv1.Reason_REASON_MODEL_NOT_EQUIVALENT,
+	return refusal.Errorf(typesv1.Reason_REASON_MODEL_NOT_EQUIVALENT,
 		"the model of %q would not be equivalent to its specification (grade before %s, after %s)%s. Reject the deviation, change the specification, or force the acceptance",
 		name, before.word(), after.word(), trace)
 }
@@ -220,7 +222,7 @@ func ModelTransitions(list []*typesv1.Transition) []model.Transition {
 // Unseen lists the transitions that are neither in the model, nor reviewed, nor among the
 // deviations of the catalog. Such a transition is probably a typing error, unless a shard has the
 // deviation and has not yet sent it to the catalog.
-func Unseen(catalog *fsm.Catalog, key fsm.SpecKey, list []*typesv1.Transition) []model.Transition {
+func Unseen(catalog *catalog.Catalog, key machine.SpecKey, list []*typesv1.Transition) []model.Transition {
 	var open []model.Transition
 	v, _ := catalog.Spec(key.Namespace, key.Name, key.Version)
 	mayBeWithdrawn := lookup.Judges(v.Definition) && catalog.Cluster().FeatureLevel >= feature.Order // only the shards know
@@ -239,7 +241,7 @@ func Unseen(catalog *fsm.Catalog, key fsm.SpecKey, list []*typesv1.Transition) [
 // NotSeen returns an error if the list open has a transition that is not among the known deviations
 // of the version in key. The error names the first such transition. known has the deviations of all
 // versions, so that the error can name the right version.
-func NotSeen(key fsm.SpecKey, open []model.Transition, known []*spexv1.DeviationInfo) error {
+func NotSeen(key machine.SpecKey, open []model.Transition, known []*spexv1.DeviationInfo) error {
 	seen := map[model.Transition]uint64{} // the version in key if it has the deviation, or else the newest that has it
 	for _, d := range known {
 		t := ModelTransitions([]*typesv1.Transition{d.GetTransition()})[0]
@@ -253,16 +255,16 @@ func NotSeen(key fsm.SpecKey, open []model.Transition, known []*spexv1.Deviation
 	}
 	t := open[i]
 	if v := seen[t]; v != 0 {
-		return fsm.Errorf(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "no step of version %d of %q has deviated by %s, but version %d has such a deviation: give that version (--spec-version %d)", key.Version, key.Name, t, v, v)
+		return refusal.Errorf(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "no step of version %d of %q has deviated by %s, but version %d has such a deviation: give that version (--spec-version %d)", key.Version, key.Name, t, v, v)
 	}
-	return fsm.Errorf(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "no step of version %d of %q has deviated by %s: `spex deviations --spec %s` lists the deviations", key.Version, key.Name, t, key.Name)
+	return refusal.Errorf(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "no step of version %d of %q has deviated by %s: `spex deviations --spec %s` lists the deviations", key.Version, key.Name, t, key.Name)
 }
 
 // History returns an answer with the newest events of a model, at most limit. events begins with
 // the oldest event, and the answer with the newest.
 func History(info *spexv1.ModelInfo, events []*statev1.ModelEvent, limit uint32) *spexv1.ListModelHistoryResponse {
 	// When the history is full, older events may have been dropped.
-	resp := &spexv1.ListModelHistoryResponse{Model: info, Truncated: len(events) == fsm.MaxModelEvents}
+	resp := &spexv1.ListModelHistoryResponse{Model: info, Truncated: len(events) == catalog.MaxModelEvents}
 	for _, e := range slices.Backward(events) {
 		if len(resp.Events) == int(limit) {
 			resp.Truncated = true

@@ -8,7 +8,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -23,14 +26,14 @@ const (
 	maxRuleOccurrenceBytes = 512 << 10
 )
 
-func needsRules(c fsm.Cluster, what string) error {
-	return feature.Refusal(what+". That needs", fsm.LevelRules, c.FeatureLevel, feature.UpgradeAll)
+func needsRules(c catalog.Cluster, what string) error {
+	return feature.Refusal(what+". That needs", feature.Rules, c.FeatureLevel, feature.UpgradeAll)
 }
 
 // CheckClock refuses an instance with an event clock if the feature level of the cluster is too low. Like CheckStep, it clears
 // the fields that older nodes would refuse.
-func CheckClock(c fsm.Cluster, r *spexv1.InitInstanceRequest) error {
-	if r.GetEventClock() && c.FeatureLevel < fsm.LevelRules {
+func CheckClock(c catalog.Cluster, r *spexv1.InitInstanceRequest) error {
+	if r.GetEventClock() && c.FeatureLevel < feature.Rules {
 		return needsRules(c, "the request has event_clock")
 	}
 	if c.FeatureLevel < feature.Order {
@@ -100,13 +103,13 @@ func (q quota) admits(f *typesv1.Finding, req *spexv1.ListDeviationsRequest) boo
 
 // addFindings adds to rules what the reports of the shard say about them. It returns the withdrawals whose findings the
 // reports lack, the newest first.
-func addFindings(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, known map[ruleKey]*spexv1.RuleInfo) (unmatched []*statev1.ReportRecord) {
+func addFindings(state *fsm.Shard, req *spexv1.ListDeviationsRequest, known map[ruleKey]*spexv1.RuleInfo) (unmatched []*statev1.ReportRecord) {
 	type subject struct {
 		kind typesv1.ReportKind
 		rule string
-		step fsm.StepRef
+		step machine.StepRef
 	}
-	filter := fsm.ReportFilter{
+	filter := reports.Filter{
 		Namespace: req.GetNamespace(), Backward: true, Kinds: []typesv1.ReportKind{rules.Broken, rules.Overdue, rules.Unchecked, typesv1.ReportKind_REPORT_KIND_WITHDRAWN},
 	}
 	quotas, withdrawn := map[*spexv1.RuleInfo]quota{}, map[subject]*statev1.ReportRecord{}
@@ -115,10 +118,10 @@ func addFindings(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, known ma
 		quotas[info] = quota{}
 	}
 	for before, more := uint64(0), true; more; {
-		page := machine.Reports(before, filter, occurrencePage)
+		page := state.Reports(before, filter, occurrencePage)
 		for _, r := range page.Reports {
 			f := r.GetFinding()
-			switch info, d := known[ruleKeyOfReport(r)], (subject{f.GetKind(), f.GetRule(), fsm.StepRefOf(r.GetStep())}); {
+			switch info, d := known[ruleKeyOfReport(r)], (subject{f.GetKind(), f.GetRule(), machine.StepRefOf(r.GetStep())}); {
 			case f.GetWithdrawn():
 				if withdrawn[d] = r; info != nil {
 					unmatched = append(unmatched, r)
@@ -126,7 +129,7 @@ func addFindings(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, known ma
 			case withdrawn[d] != nil:
 				matched[withdrawn[d]] = true
 			case info != nil && quotas[info].admits(f, req):
-				info.Occurrences = append(info.Occurrences, &spexv1.RuleOccurrence{Instance: d.step.ID, Time: timestampOf(r.GetTime()), Finding: machine.Finding(r)})
+				info.Occurrences = append(info.Occurrences, &spexv1.RuleOccurrence{Instance: d.step.ID, Time: timestampOf(r.GetTime()), Finding: state.Finding(r)})
 			}
 		}
 		before, more = page.Through, page.More

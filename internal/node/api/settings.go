@@ -3,7 +3,8 @@ package api
 import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/storage/settings"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -11,7 +12,7 @@ import (
 
 // ClusterSettings converts the settings for an answer. A setting that nobody has changed has its
 // default.
-func ClusterSettings(s fsm.Settings) *spexv1.ClusterSettings {
+func ClusterSettings(s settings.Settings) *spexv1.ClusterSettings {
 	s = s.WithDefaults()
 	return &spexv1.ClusterSettings{
 		ReportRetention: s.ReportRetention, RequestWindow: durationpb.New(s.RequestWindow), Tombstones: s.Tombstones, SpecVersions: s.SpecVersions,
@@ -25,19 +26,19 @@ func CheckSettings(req *spexv1.ChangeSettingsRequest) error {
 	noRetention := req.ReportRetention == nil && req.RequestWindow == nil && req.Tombstones == nil && req.SpecVersions == nil
 	noOther := req.AutoSplit == nil && req.TraceUrl == nil && req.SettleTime == nil
 	if noRetention && noOther {
-		return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "no setting is given: name one, such as request_window")
+		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "no setting is given: name one, such as request_window")
 	}
 	if req.RequestWindow != nil {
 		if err := req.RequestWindow.CheckValid(); err != nil {
-			return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "request_window: %v", err)
+			return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "request_window: %v", err)
 		}
 	}
 	if req.SettleTime != nil {
 		if err := req.SettleTime.CheckValid(); err != nil {
-			return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "settle_time: %v", err)
+			return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "settle_time: %v", err)
 		}
 	}
-	s := fsm.Settings{
+	s := settings.Settings{
 		ReportRetention: req.GetReportRetention(), RequestWindow: req.GetRequestWindow().AsDuration(), Tombstones: req.GetTombstones(), SpecVersions: req.GetSpecVersions(),
 		TraceURL: req.GetTraceUrl(), SettleTime: req.GetSettleTime().AsDuration(),
 	}

@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
@@ -21,11 +22,11 @@ const MaxListedTransitions = 100
 
 // Introduces reports whether the cluster's feature level has the command IntroduceSpecification,
 // which can also bring back an earlier version. Below that level, ApplySpecification is used.
-func Introduces(c fsm.Cluster) bool { return c.FeatureLevel >= feature.Introduce }
+func Introduces(c catalog.Cluster) bool { return c.FeatureLevel >= feature.Introduce }
 
 // CheckFeatures refuses a specification that needs a higher feature level than the cluster has.
-func CheckFeatures(c fsm.Cluster, s *typesv1.Specification) error {
-	if c.FeatureLevel < fsm.LevelRules && (len(s.GetRules())+len(s.GetData())+len(s.GetTimeouts())+len(s.GetDescription()) > 0 || s.GetErrorPolicy().GetRule() != 0) {
+func CheckFeatures(c catalog.Cluster, s *typesv1.Specification) error {
+	if c.FeatureLevel < feature.Rules && (len(s.GetRules())+len(s.GetData())+len(s.GetTimeouts())+len(s.GetDescription()) > 0 || s.GetErrorPolicy().GetRule() != 0) {
 		return needsRules(c, fmt.Sprintf("the specification %q has rules, data, timeouts or a description", s.GetName()))
 	}
 	if c.FeatureLevel < feature.Stays && len(lookup.Stays(s)) > 0 {
@@ -66,7 +67,7 @@ func CheckKnown(s *typesv1.Specification) error {
 // Introduction returns the content of the command that introduces a specification. before is the
 // version that new instances follow now, and is empty if there is none. Introduction computes which
 // transitions the new model adopts from the model of this version.
-func Introduction(catalog *fsm.Catalog, before fsm.SpecView, namespace string, s *typesv1.Specification) *statev1.Introduction {
+func Introduction(catalog *catalog.Catalog, before catalog.SpecView, namespace string, s *typesv1.Specification) *statev1.Introduction {
 	i := &statev1.Introduction{Specification: s, FromVersion: before.Key.Version}
 	if _, same := catalog.SameVersion(namespace, s); same || before.Key.Version == 0 {
 		return i
@@ -78,7 +79,7 @@ func Introduction(catalog *fsm.Catalog, before fsm.SpecView, namespace string, s
 		return i
 	}
 	taken := model.Takeover(old, next, known)
-	if catalog.Cluster().FeatureLevel >= fsm.LevelLookup {
+	if catalog.Cluster().FeatureLevel >= feature.Lookup {
 		taken = slices.DeleteFunc(taken, among(forbiddenIn(s, next, taken)))
 		// An acceptance of a step that the old specification allowed was no exception to it, and is none to the new one.
 		holds, settled, specified := among(forbiddenIn(before.Definition, old, known), taken), Settled(catalog, before.Key), specifies(s)
@@ -104,7 +105,7 @@ func specifies(s *typesv1.Specification) func(model.Transition) bool {
 }
 
 // describeAcceptances adds what became of the acceptances of the previous version to the response about the version key.
-func describeAcceptances(resp *spexv1.ApplySpecificationResponse, catalog *fsm.Catalog, before, key fsm.SpecKey, s *typesv1.Specification) {
+func describeAcceptances(resp *spexv1.ApplySpecificationResponse, catalog *catalog.Catalog, before, key machine.SpecKey, s *typesv1.Specification) {
 	old, _, _ := catalog.ModelTransitions(before)
 	now, _, _ := catalog.ModelTransitions(key)
 	settled, specified, stays := Settled(catalog, before), specifies(s), among(now)
@@ -124,13 +125,13 @@ func describeAcceptances(resp *spexv1.ApplySpecificationResponse, catalog *fsm.C
 
 // Applied returns the answer to ApplySpecification. It describes the applied version, and how its
 // transitions differ from those of before, the previous version.
-func Applied(catalog *fsm.Catalog, before fsm.SpecView, namespace string, s *typesv1.Specification, i *statev1.Introduction, res *fsm.CatalogResult) *spexv1.ApplySpecificationResponse {
+func Applied(catalog *catalog.Catalog, before catalog.SpecView, namespace string, s *typesv1.Specification, i *statev1.Introduction, res *catalog.Result) *spexv1.ApplySpecificationResponse {
 	resp := &spexv1.ApplySpecificationResponse{
 		Name: s.GetName(), Version: res.Version, Changed: res.Changed, CatalogIndex: res.Index, Restored: res.Restored,
 		FirstModel: max(s.GetFirstModel(), typesv1.FirstModel_FIRST_MODEL_LEARNED), PreviousVersion: before.Key.Version,
 		RolloutOpen: s.GetRollout() != nil,
 	}
-	if m, ok := catalog.Model(fsm.SpecKey{Namespace: namespace, Name: s.GetName(), Version: res.Version}); ok {
+	if m, ok := catalog.Model(machine.SpecKey{Namespace: namespace, Name: s.GetName(), Version: res.Version}); ok {
 		resp.ModelMode = m.Mode
 		if res.Changed && before.Model.Accepted > 0 {
 			describeAcceptances(resp, catalog, before.Key, m.Key, s)

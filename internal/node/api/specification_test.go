@@ -8,7 +8,9 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -32,9 +34,9 @@ func TestNewFieldsNeedTheirFeatureLevel(t *testing.T) {
 		{&typesv1.Specification{ArrivalOrder: true}, 10},
 		{&typesv1.Specification{ExactTimes: true}, 12},
 	} {
-		for level := range uint32(fsm.FeatureLevel + 1) {
-			err := CheckFeatures(fsm.Cluster{FeatureLevel: level}, tt.spec)
-			if refused := fsm.ReasonOf(err) == typesv1.Reason_REASON_FEATURE_LEVEL; refused != (level < tt.since) || !refused && err != nil {
+		for level := range uint32(feature.Newest + 1) {
+			err := CheckFeatures(catalog.Cluster{FeatureLevel: level}, tt.spec)
+			if refused := refusal.ReasonOf(err) == typesv1.Reason_REASON_FEATURE_LEVEL; refused != (level < tt.since) || !refused && err != nil {
 				t.Errorf("%v at level %d: %v", tt.spec, level, err)
 			}
 		}
@@ -53,7 +55,7 @@ func TestFieldsOfANewerReleaseAreRefused(t *testing.T) {
 		t.Error(err)
 	}
 	for _, s := range []*typesv1.Specification{root, policy, part} {
-		var e *fsm.Error
+		var e *refusal.Error
 		if err := CheckKnown(s); !errors.As(err, &e) || e.Reason != typesv1.Reason_REASON_FEATURE_LEVEL {
 			t.Errorf("got %v", err)
 		}

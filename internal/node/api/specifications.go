@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/callctx"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -35,15 +35,15 @@ func CheckSpecifications(r *spexv1.ListSpecificationsRequest) error {
 }
 
 // ListSpecifications answers ListSpecifications from the catalog. The page token is the last name of a page.
-func ListSpecifications(catalog *fsm.Catalog, req *spexv1.ListSpecificationsRequest, limits callctx.Limits) *spexv1.ListSpecificationsResponse {
+func ListSpecifications(catalog *catalog.Catalog, req *spexv1.ListSpecificationsRequest, limits callctx.Limits) *spexv1.ListSpecificationsResponse {
 	return ListSpecificationsOf(catalog, catalog.Specs(req.GetNamespace()), req, limits)
 }
 
 // ListSpecificationsOf is ListSpecifications for a caller that has read the specifications of the namespace. It changes that list.
-func ListSpecificationsOf(catalog *fsm.Catalog, specs []fsm.SpecView, req *spexv1.ListSpecificationsRequest, limits callctx.Limits) *spexv1.ListSpecificationsResponse {
+func ListSpecificationsOf(cat *catalog.Catalog, specs []catalog.SpecView, req *spexv1.ListSpecificationsRequest, limits callctx.Limits) *spexv1.ListSpecificationsResponse {
 	resp := &spexv1.ListSpecificationsResponse{}
 	contains := strings.ToLower(req.GetContains())
-	found := slices.DeleteFunc(specs, func(v fsm.SpecView) bool {
+	found := slices.DeleteFunc(specs, func(v catalog.SpecView) bool {
 		return !limits.Allow(req.GetNamespace(), v.Key.Name) || !strings.Contains(strings.ToLower(v.Key.Name), contains)
 	})
 	for i, v := range found {
@@ -57,11 +57,11 @@ func ListSpecificationsOf(catalog *fsm.Catalog, specs []fsm.SpecView, req *spexv
 	}
 	switch req.GetOrder() {
 	case spexv1.SpecificationOrder_SPECIFICATION_ORDER_DEVIATIONS:
-		slices.SortStableFunc(found, func(a, b fsm.SpecView) int { return -cmp.Compare(a.Model.Deviations, b.Model.Deviations) })
+		slices.SortStableFunc(found, func(a, b catalog.SpecView) int { return -cmp.Compare(a.Model.Deviations, b.Model.Deviations) })
 	case spexv1.SpecificationOrder_SPECIFICATION_ORDER_APPLIED:
-		slices.SortStableFunc(found, func(a, b fsm.SpecView) int { return b.AppliedAt.Compare(a.AppliedAt) })
+		slices.SortStableFunc(found, func(a, b catalog.SpecView) int { return b.AppliedAt.Compare(a.AppliedAt) })
 	default:
-		begin, exact := slices.BinarySearchFunc(found, req.GetPageToken(), func(v fsm.SpecView, name string) int { return strings.Compare(v.Key.Name, name) })
+		begin, exact := slices.BinarySearchFunc(found, req.GetPageToken(), func(v catalog.SpecView, name string) int { return strings.Compare(v.Key.Name, name) })
 		if exact {
 			begin++
 		}
@@ -73,7 +73,7 @@ func ListSpecificationsOf(catalog *fsm.Catalog, specs []fsm.SpecView, req *spexv
 			resp.NextPageToken = found[size-1].Key.Name
 		}
 	}
-	appliers, shards := appliersOf(catalog, req.GetNamespace(), found), catalog.Cluster().Shards
+	appliers, shards := appliersOf(cat, req.GetNamespace(), found), cat.Cluster().Shards
 	for _, v := range found {
 		info := &spexv1.SpecificationInfo{
 			Name: v.Key.Name, Version: v.Key.Version, Transitions: uint32(len(v.Definition.GetTransitions())),
@@ -92,13 +92,13 @@ func ListSpecificationsOf(catalog *fsm.Catalog, specs []fsm.SpecView, req *spexv
 }
 
 // appliersOf returns who applied each of the specifications last, as far as the catalog has a record of it.
-func appliersOf(catalog *fsm.Catalog, namespace string, list []fsm.SpecView) map[string]string {
+func appliersOf(cat *catalog.Catalog, namespace string, list []catalog.SpecView) map[string]string {
 	open := make(map[string]struct{}, len(list))
 	for _, v := range list {
 		open[v.Key.Name] = struct{}{}
 	}
 	out := map[string]string{}
-	changes, _ := catalog.Changes(len(list), func(c *fsm.Change) bool {
+	changes, _ := cat.Changes(len(list), func(c *catalog.Change) bool {
 		if _, wanted := open[c.Subject]; !wanted || c.Namespace != namespace || c.Action != "specification applied" {
 			return false
 		}

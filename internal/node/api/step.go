@@ -6,12 +6,14 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -50,7 +52,7 @@ func CheckTransition(r *spexv1.TransitionRequest, ids RequestIDs) error {
 
 func (c *checks) rowVersion(r *spexv1.TransitionRequest) {
 	if r.Version != nil && (r.EventTime == nil || r.Position != nil) {
-		c.add(fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "version needs event_time, and excludes position; send the time of the step, and no position"))
+		c.add(refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "version needs event_time, and excludes position; send the time of the step, and no position"))
 	}
 }
 
@@ -59,11 +61,11 @@ func (c *checks) rowVersion(r *spexv1.TransitionRequest) {
 // CheckStep clears the list of steps that the step follows from (the field after). Below feature.Order
 // it clears doubt_millis, and below feature.Senders where the step came from, which older nodes would refuse.
 // So it does with version and process below feature.Processes.
-func CheckStep(c fsm.Cluster, r *spexv1.TransitionRequest) error {
-	if c.FeatureLevel < fsm.LevelRules && (len(r.Data) > 0 || r.QuietUntil != nil) {
+func CheckStep(c catalog.Cluster, r *spexv1.TransitionRequest) error {
+	if c.FeatureLevel < feature.Rules && (len(r.Data) > 0 || r.QuietUntil != nil) {
 		return needsRules(c, fmt.Sprintf("the step %q has data or quiet_until", r.Action))
 	}
-	if c.FeatureLevel < fsm.LevelRules && protocol.Observed(r) {
+	if c.FeatureLevel < feature.Rules && protocol.Observed(r) {
 		return needsRules(c, fmt.Sprintf("the step of %q has no action, or has from_state, position, spec or another field for running systems", r.Id))
 	}
 	if c.FeatureLevel < feature.Readings && r.Reading != nil {

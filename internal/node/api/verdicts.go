@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/wire/callctx"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -20,7 +21,7 @@ type Verdicts struct {
 	mu sync.Mutex // guards waiting
 	// waiting has, for each step, one channel per waiting caller. The channels are closed when the
 	// step is judged.
-	waiting map[fsm.StepRef][]chan struct{}
+	waiting map[machine.StepRef][]chan struct{}
 }
 
 // JudgeContext returns a context that bounds how long an answer waits for verdicts. The wait lasts
@@ -33,7 +34,7 @@ func JudgeContext(ctx context.Context, budget time.Duration) (context.Context, c
 // Await waits until a step is judged, and returns the answer with the verdict. It returns the
 // pending answer if ctx ends or Stop is closed first, or if the shard no longer keeps the step. It
 // does not wait for a held step. answer reads the present answer from the shard.
-func (v *Verdicts) Await(ctx context.Context, res *fsm.StepResult, answer func(fsm.StepRef) (*fsm.StepResult, bool)) *fsm.StepResult {
+func (v *Verdicts) Await(ctx context.Context, res *fsm.StepResult, answer func(machine.StepRef) (*fsm.StepResult, bool)) *fsm.StepResult {
 	for res.Verdict == typesv1.Verdict_VERDICT_PENDING && res.Held == nil {
 		judged := v.wait(res.Ref)
 		// The step may have been judged before the channel existed.
@@ -60,7 +61,7 @@ func (v *Verdicts) Await(ctx context.Context, res *fsm.StepResult, answer func(f
 
 // Applied wakes the callers that wait for the steps to which these results give a verdict. Call it
 // after the shard has applied the commands of the results.
-func (v *Verdicts) Applied(results []fsm.Result) {
+func (v *Verdicts) Applied(results []machine.Result) {
 	for _, r := range results {
 		switch res := r.Value.(type) {
 		case *fsm.VerdictResult:
@@ -76,7 +77,7 @@ func (v *Verdicts) Applied(results []fsm.Result) {
 }
 
 // Judged wakes the callers that wait for a step. The shard's Answer must already have the verdict.
-func (v *Verdicts) Judged(ref fsm.StepRef) {
+func (v *Verdicts) Judged(ref machine.StepRef) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, ch := range v.waiting[ref] {
@@ -97,18 +98,18 @@ func (v *Verdicts) WakeAll() {
 	clear(v.waiting)
 }
 
-func (v *Verdicts) wait(ref fsm.StepRef) chan struct{} {
+func (v *Verdicts) wait(ref machine.StepRef) chan struct{} {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	ch := make(chan struct{})
 	if v.waiting == nil {
-		v.waiting = map[fsm.StepRef][]chan struct{}{}
+		v.waiting = map[machine.StepRef][]chan struct{}{}
 	}
 	v.waiting[ref] = append(v.waiting[ref], ch)
 	return ch
 }
 
-func (v *Verdicts) forget(ref fsm.StepRef, ch chan struct{}) {
+func (v *Verdicts) forget(ref machine.StepRef, ch chan struct{}) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	rest := slices.DeleteFunc(v.waiting[ref], func(c chan struct{}) bool { return c == ch })

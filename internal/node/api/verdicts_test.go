@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -15,10 +16,10 @@ import (
 func TestVerdictsAreAwaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var v Verdicts
-		ref := fsm.StepRef{}
+		ref := machine.StepRef{}
 		now := typesv1.Verdict_VERDICT_PENDING
 		kept := true
-		answer := func(fsm.StepRef) (*fsm.StepResult, bool) {
+		answer := func(machine.StepRef) (*fsm.StepResult, bool) {
 			return &fsm.StepResult{Ref: ref, Verdict: now}, kept
 		}
 		await := func(wait time.Duration) *fsm.StepResult {
@@ -37,7 +38,7 @@ func TestVerdictsAreAwaited(t *testing.T) {
 			t.Errorf("%d are kept, one waits", len(v.waiting[ref]))
 		}
 		now = typesv1.Verdict_VERDICT_OK
-		v.Applied([]fsm.Result{{Value: &fsm.VerdictResult{Ref: ref, First: true}}})
+		v.Applied([]machine.Result{{Value: &fsm.VerdictResult{Ref: ref, First: true}}})
 		if res := <-answers; res.Verdict != now || !res.Duplicate || res.Index != 7 {
 			t.Errorf("after the verdict: %+v", res)
 		}

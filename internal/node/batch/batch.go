@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -56,8 +56,8 @@ func Requests(steps []*Step) []*spexv1.TransitionRequest {
 }
 
 // Key returns the instance of the step.
-func (s *Step) Key() fsm.Key {
-	return fsm.Key{Namespace: s.Request.GetNamespace(), ID: s.Request.GetId()}
+func (s *Step) Key() machine.Key {
+	return machine.Key{Namespace: s.Request.GetNamespace(), ID: s.Request.GetId()}
 }
 
 // Result returns the outcome as a message.
@@ -104,7 +104,7 @@ func Fail(steps []*Step, err *typesv1.ErrorDetail) {
 // Sift calls check for each step in order, which may complete the request. It returns the steps that may go on. It passes the
 // others to ready: those that check refuses, and the later ones of their instances.
 func Sift(steps []*Step, check func(*Step) *typesv1.ErrorDetail, ready Ready) []*Step {
-	var failed map[fsm.Key]*typesv1.ErrorDetail
+	var failed map[machine.Key]*typesv1.ErrorDetail
 	var out []*Step
 	for _, s := range steps {
 		s.Err = check(s)
@@ -114,7 +114,7 @@ func Sift(steps []*Step, check func(*Step) *typesv1.ErrorDetail, ready Ready) []
 		case s.Err == nil:
 			continue
 		case failed == nil:
-			failed = map[fsm.Key]*typesv1.ErrorDetail{s.Key(): s.Err}
+			failed = map[machine.Key]*typesv1.ErrorDetail{s.Key(): s.Err}
 		default:
 			failed[s.Key()] = s.Err
 		}
@@ -139,7 +139,7 @@ func Place(steps []*Step, place func(*Step) (uint32, *typesv1.ErrorDetail), layo
 	if layout() == before {
 		return steps
 	}
-	newest := map[fsm.Key]uint32{}
+	newest := map[machine.Key]uint32{}
 	for _, s := range steps {
 		newest[s.Key()] = s.Shard
 	}
@@ -151,8 +151,8 @@ func Place(steps []*Step, place func(*Step) (uint32, *typesv1.ErrorDetail), layo
 
 // Separate divides steps into those of the instances that apart selects, and the others. Both keep their order. The steps of one
 // instance stay together even if apart changes its answer.
-func Separate(steps []*Step, apart func(fsm.Key) bool) (selected, others []*Step) {
-	instances := map[fsm.Key]bool{}
+func Separate(steps []*Step, apart func(machine.Key) bool) (selected, others []*Step) {
+	instances := map[machine.Key]bool{}
 	for _, s := range steps {
 		if apart(s.Key()) {
 			instances[s.Key()] = true

@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -22,9 +22,9 @@ func drawSteps(t *rapid.T) []*spexv1.TransitionRequest {
 }
 
 // lengths is a shard that only counts the steps of its instances.
-type lengths map[fsm.Key]uint64
+type lengths map[machine.Key]uint64
 
-func (l lengths) next(key fsm.Key) uint64 { return l[key] + 1 }
+func (l lengths) next(key machine.Key) uint64 { return l[key] + 1 }
 
 func (l lengths) apply(wave []*Step) error {
 	succeeded := map[uint64]bool{0: true}
@@ -66,7 +66,7 @@ func TestBatchIsOneStepAfterAnother(t *testing.T) {
 		if err := InWaves(passed, shard.next, level, inEntries); err != nil || len(passed)+refused != len(got) {
 			t.Fatalf("%d passed and %d were refused: %v", len(passed), refused, err)
 		}
-		naive, failed := lengths{}, map[fsm.Key]bool{}
+		naive, failed := lengths{}, map[machine.Key]bool{}
 		for i, want := range Of(requests...) {
 			if !failed[want.Key()] {
 				_ = naive.apply([]*Step{want})
@@ -83,7 +83,7 @@ func TestIndependent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		steps, seen := Of(drawSteps(t)...), map[*Step]int{}
 		for _, part := range Independent(steps) {
-			instances := map[fsm.Key]bool{}
+			instances := map[machine.Key]bool{}
 			for _, s := range part {
 				seen[s]++
 				instances[s.Key()] = true
@@ -120,7 +120,7 @@ func TestASplitDividesNoInstanceOfABatch(t *testing.T) {
 func TestSeparateKeepsAnInstanceTogether(t *testing.T) {
 	a, b := &spexv1.TransitionRequest{Id: "a"}, &spexv1.TransitionRequest{Id: "b"}
 	steps, asked := Of(a, b, a, b, a), 0
-	selected, others := Separate(steps, func(fsm.Key) bool {
+	selected, others := Separate(steps, func(machine.Key) bool {
 		asked++
 		return asked == 3
 	})

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/protocol"
@@ -21,7 +21,7 @@ var lastLink atomic.Uint64
 //
 // level is the feature level of the cluster. From feature.Behind on, apply must make a step fail unless its Behind has stored the step
 // before it. From feature.Links on, it must leave a step without an outcome unless the step whose link it needs has succeeded.
-func InWaves(steps []*Step, nextSeq func(fsm.Key) uint64, level uint32, apply func(wave []*Step) error) error {
+func InWaves(steps []*Step, nextSeq func(machine.Key) uint64, level uint32, apply func(wave []*Step) error) error {
 	for _, s := range steps {
 		s.Response, s.Err, s.Behind, s.Withheld = nil, nil, nil, false // of an earlier attempt
 	}
@@ -43,7 +43,7 @@ func InWaves(steps []*Step, nextSeq func(fsm.Key) uint64, level uint32, apply fu
 		if len(rest) == 0 {
 			return nil
 		}
-		failed := map[fsm.Key]*typesv1.ErrorDetail{}
+		failed := map[machine.Key]*typesv1.ErrorDetail{}
 		for _, s := range wave {
 			if s.Err != nil {
 				failed[s.Key()] = s.Err
@@ -67,7 +67,7 @@ type chain struct {
 }
 
 // chainMaps has empty maps for nextWave.
-var chainMaps = sync.Pool{New: func() any { return map[fsm.Key]chain{} }}
+var chainMaps = sync.Pool{New: func() any { return map[machine.Key]chain{} }}
 
 // nextWave splits the remaining steps into those that can be proposed together, and the
 // rest. A step may join an earlier step of the same instance only if it is not applied when the
@@ -87,11 +87,11 @@ var chainMaps = sync.Pool{New: func() any { return map[fsm.Key]chain{} }}
 // In all other cases, the steps of an instance are proposed one by one. The first step may
 // fail because a step of another client has its number, and then the second step could still
 // succeed.
-func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, level uint32) (wave, rest []*Step) {
+func nextWave(steps []*Step, nextSeq func(machine.Key) uint64, level uint32) (wave, rest []*Step) {
 	if len(steps) == 1 {
 		return steps, nil
 	}
-	chains := chainMaps.Get().(map[fsm.Key]chain)
+	chains := chainMaps.Get().(map[machine.Key]chain)
 	defer chainMaps.Put(chains)
 	defer clear(chains)
 	wave = make([]*Step, 0, len(steps))

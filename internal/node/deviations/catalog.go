@@ -3,7 +3,8 @@ package deviations
 import (
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/triage"
@@ -14,7 +15,7 @@ import (
 )
 
 // Decisions reads what the catalog has decided about deviations.
-type Decisions struct{ Catalog *fsm.Catalog }
+type Decisions struct{ Catalog *catalog.Catalog }
 
 func (c Decisions) spec(namespace, name string) triage.Spec {
 	deleted := c.Catalog.Decision(namespace, name, "").GetTime()
@@ -33,7 +34,7 @@ func (c Decisions) spec(namespace, name string) triage.Spec {
 
 // DeletedSince reports whether a version was deleted after a time. Its instances keep running, and what they do afterwards counts.
 // Version 0 stands for those that are retired.
-func (c Decisions) DeletedSince(key fsm.SpecKey, at time.Time) bool {
+func (c Decisions) DeletedSince(key machine.SpecKey, at time.Time) bool {
 	if _, exists := c.Catalog.Spec(key.Namespace, key.Name, key.Version); key.Version != 0 && exists && !c.Catalog.Deleted(key) {
 		return false
 	}
@@ -47,7 +48,7 @@ func (c Decisions) DeletedSince(key fsm.SpecKey, at time.Time) bool {
 
 // ofDeleted reports whether steps belong to a deleted version. The last of them was stored at a time, in Unix nanoseconds. Version 0
 // stands for the retired versions: their steps belong to a deleted one unless the specification had been applied again by then.
-func (c Decisions) ofDeleted(key fsm.SpecKey, last int64) bool {
+func (c Decisions) ofDeleted(key machine.SpecKey, last int64) bool {
 	if key.Version != 0 || c.Catalog.Decision(key.Namespace, key.Name, "") == nil {
 		return c.Catalog.Deleted(key)
 	}
@@ -59,7 +60,7 @@ func (c Decisions) ofDeleted(key fsm.SpecKey, last int64) bool {
 func (c Decisions) StateOf(r *spexv1.Report, now time.Time) (state string, decided time.Time) {
 	d := triage.PartOf(r)
 	if d.GetKind() == triage.Step {
-		api.Note(c.Catalog, fsm.SpecKey{Namespace: r.GetNamespace(), Name: r.GetSpec(), Version: r.GetSpecVersion()}, d)
+		api.Note(c.Catalog, machine.SpecKey{Namespace: r.GetNamespace(), Name: r.GetSpec(), Version: r.GetSpecVersion()}, d)
 	}
 	c.spec(r.GetNamespace(), r.GetSpec()).Judge(d, []uint64{r.GetSpecVersion()}, now)
 	return d.GetState(), d.GetTriage().GetTime().AsTime()
@@ -72,7 +73,7 @@ func (c Decisions) NamesRelease(r *spexv1.Report) bool {
 }
 
 // RuleTitle returns the title that the list gives a rule of a version, or "" if the rule has no description.
-func (c Decisions) RuleTitle(key fsm.SpecKey, rule string) string {
+func (c Decisions) RuleTitle(key machine.SpecKey, rule string) string {
 	return c.spec(key.Namespace, key.Name).RuleTitle(rule, key.Version)
 }
 

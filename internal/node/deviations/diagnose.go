@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/diagnosis"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/provenance"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -74,7 +74,7 @@ func withFailures(list, more []*spexv1.ShardFailure) []*spexv1.ShardFailure {
 }
 
 func silent(failures []*spexv1.ShardFailure, consequence string) error {
-	return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%s did not respond, so %s: see 'spex cluster status', and try again", wording.Count(len(failures), "shard"), consequence)
+	return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%s did not respond, so %s: see 'spex cluster status', and try again", wording.Count(len(failures), "shard"), consequence)
 }
 
 // find returns a deviation that the caller may see.
@@ -88,11 +88,11 @@ func (s Service) find(ctx context.Context, namespace, id string) (*spexv1.Deviat
 	case len(list.Failures) > 0:
 		return nil, silent(list.Failures, "the deviation was not found")
 	case slices.ContainsFunc(triage.AllBlindSpots(list), func(b *spexv1.BlindSpot) bool { return b.GetId() == id && b.GetKind() == triage.LostCommit }):
-		return nil, fsm.Errorf(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "%s is about lost commits: 'spex outbox lost' lists and exports its instances", id)
+		return nil, refusal.Errorf(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "%s is about lost commits: 'spex outbox lost' lists and exports its instances", id)
 	case slices.ContainsFunc(triage.AllBlindSpots(list), func(b *spexv1.BlindSpot) bool { return b.GetId() == id }):
-		return nil, fsm.Errorf(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "%s is about what was not checked, and is no deviation: 'spex deviations %[1]s' shows it", id)
+		return nil, refusal.Errorf(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "%s is about what was not checked, and is no deviation: 'spex deviations %[1]s' shows it", id)
 	}
-	return nil, fsm.Errorf(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "the namespace %q has no deviation %s: 'spex deviations' lists the ids", namespace, id)
+	return nil, refusal.Errorf(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "the namespace %q has no deviation %s: 'spex deviations' lists the ids", namespace, id)
 }
 
 // perShard returns the part of a number that falls to each shard, rounded up.

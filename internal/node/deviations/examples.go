@@ -3,9 +3,9 @@ package deviations
 import (
 	"slices"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/reports"
 )
 
 // withExamples gives an example to the entries that have findings, but whose examples were all withdrawn: after an outage, many false
@@ -17,7 +17,7 @@ func (r reader) withExamples(entries []*ledger.Entry) []*ledger.Entry {
 			lacking[e.Key] = i
 		}
 	}
-	filter := fsm.ReportFilter{Namespace: r.req.GetNamespace(), Kinds: revisableKinds, Backward: true}
+	filter := reports.Filter{Namespace: r.req.GetNamespace(), Kinds: revisableKinds, Backward: true}
 	if r.req.GetSpec() != "" {
 		filter.Specs = []string{r.req.GetSpec()}
 	}

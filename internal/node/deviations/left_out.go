@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -15,7 +17,7 @@ import (
 // leftOutSteps counts the steps of the deviations that a shard does not send. They were checked all the same.
 type leftOutSteps struct {
 	req      *spexv1.ListDeviationsRequest
-	versions map[fsm.SpecKey]reader
+	versions map[machine.SpecKey]reader
 	// learned has parts for the deviations that a learning model took. They can only be counted after the tallies.
 	learned []*spexv1.DeviationInfo
 }
@@ -44,7 +46,7 @@ func (l *leftOutSteps) count(d fsm.DeviationCount) {
 }
 
 // checked returns the counts of the versions that are not deleted.
-func (l *leftOutSteps) checked(catalog *fsm.Catalog) (list []*spexv1.Checked) {
+func (l *leftOutSteps) checked(catalog *catalog.Catalog) (list []*spexv1.Checked) {
 	for key, r := range l.versions {
 		if !catalog.Deleted(key) {
 			list = slices.AppendSeq(list, maps.Values(r.checked))
@@ -64,7 +66,7 @@ func (r reader) needs(key ledger.Key) bool {
 
 // addParts adds the parts of up to most entries to a response. If there are more, the entries that the request selects stay, and
 // of them the most frequent.
-func (r reader) addParts(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse, entries []*ledger.Entry, most int) {
+func (r reader) addParts(catalog *catalog.Catalog, resp *spexv1.ListDeviationsResponse, entries []*ledger.Entry, most int) {
 	if len(entries) > most {
 		var selected, others []*ledger.Entry
 		for _, e := range entries {

@@ -6,11 +6,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -22,18 +22,18 @@ func markable(ctx context.Context, req *spexv1.MarkDeviationsRequest, list *spex
 	all := slices.Clone(list.GetDeviations())
 	for _, b := range list.GetBlindSpots() {
 		if req.GetRelease() != "" {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
+			return nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
 				"nothing is marked, because only a deviation can be fixed in a release, and %s is not one: leave out the release", b.GetId())
 		}
 		if req.GetAssign() && len(b.GetMarks()) == 0 {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s cannot have an owner, so nothing is assigned. %s", b.GetId(), b.GetRemedy())
+			return nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s cannot have an owner, so nothing is assigned. %s", b.GetId(), b.GetRemedy())
 		}
 		if !req.GetAssign() && req.GetState() != triage.Open && !slices.Contains(b.GetMarks(), req.GetState()) {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s cannot be marked %s, so nothing is marked. %s", b.GetId(),
+			return nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s cannot be marked %s, so nothing is marked. %s", b.GetId(),
 				req.GetState(), whatElse(b))
 		}
 		if !callctx.LimitsFrom(ctx).Allow(req.GetNamespace(), b.GetSpec()) {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "%s may concern any specification, so nothing is marked: that needs the role owner for the whole namespace", b.GetId())
+			return nil, refusal.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "%s may concern any specification, so nothing is marked: that needs the role owner for the whole namespace", b.GetId())
 		}
 		all = append(all, triage.AsDeviation(b))
 	}
@@ -43,7 +43,7 @@ func markable(ctx context.Context, req *spexv1.MarkDeviationsRequest, list *spex
 		case len(failures) > 0:
 			return nil, silent(failures, id+" was not found, and nothing is marked")
 		default:
-			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
+			return nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
 				"the namespace %q has no deviation %s that you may mark, so nothing is marked: 'spex deviations' lists the ids", req.GetNamespace(), id)
 		}
 	}
@@ -72,7 +72,7 @@ func (s Service) Mark(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*
 	asked := s.Now().UnixNano()
 	before := s.List(ctx, ask)
 	if slices.ContainsFunc(before.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.OldCatalog }) { // a mark might seem to be set already
-		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the newest states of deviations could not be read, so nothing is marked: see 'spex cluster status', and try again")
+		return nil, refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the newest states of deviations could not be read, so nothing is marked: see 'spex cluster status', and try again")
 	}
 	resp := named(before, req.GetIds())
 	all, err := markable(ctx, req, resp, before.GetFailures())
@@ -82,7 +82,7 @@ func (s Service) Mark(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*
 	mark := &statev1.MarkDeviations{Assign: req.GetAssign()}
 	for _, d := range all {
 		if req.GetAssign() && req.GetOwner() == "" && d.GetState() == triage.Known {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s is known, and so needs an owner: name another, or mark it open first", d.GetId())
+			return nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s is known, and so needs an owner: name another, or mark it open first", d.GetId())
 		}
 		if changesNothing(req, d) {
 			continue

@@ -7,6 +7,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/triage"
@@ -25,7 +27,7 @@ const (
 )
 
 // OutlineOfShard is OfShard with the outlines of the parts, for a request of Service.Outline.
-func OutlineOfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsRequest, most int, now time.Time) *spexv1.ListDeviationsResponse {
+func OutlineOfShard(shard *fsm.Shard, catalog *catalog.Catalog, req *spexv1.ListDeviationsRequest, most int, now time.Time) *spexv1.ListDeviationsResponse {
 	resp := reader{shard: shard, req: req, outline: true}.read(catalog, most, now)
 	for _, d := range resp.Deviations {
 		trim(d)
@@ -37,7 +39,7 @@ func OutlineOfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDevi
 }
 
 // WorthOutlining reports whether the outlines of a shard save more than it costs to ask again for the page.
-func WorthOutlining(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsRequest, most int) bool {
+func WorthOutlining(shard *fsm.Shard, catalog *catalog.Catalog, req *spexv1.ListDeviationsRequest, most int) bool {
 	if onlyCounts(req) {
 		return true
 	}
@@ -62,7 +64,7 @@ func onlyCounts(req *spexv1.ListDeviationsRequest) bool {
 func (r reader) outlineSteps(most int, leftOut func(fsm.DeviationCount)) (list []*spexv1.DeviationInfo, cut bool) {
 	views, cut := r.shard.SelectDeviations(fsm.DeviationSelection{
 		Namespace: r.req.GetNamespace(), Spec: r.req.GetSpec(), Most: most, LeftOut: leftOut, Unexplained: true,
-		Wants: func(key fsm.SpecKey, t model.Transition) bool {
+		Wants: func(key machine.SpecKey, t model.Transition) bool {
 			return !r.req.GetOnlyList() || triage.Selects(r.req, ledger.Key{Spec: key.Name, Kind: ledger.Step, Transition: t})
 		},
 	})

@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -36,7 +36,7 @@ func TestAPageFitsItsSummaryWhateverHappensAfterTheOutlines(t *testing.T) {
 		"a cut":           {func(a *Answers) { a.Shards[0].Truncated = true }, 2},
 	} {
 		asks := 0
-		s := Service{Catalog: fsm.NewCatalog(), Now: func() time.Time { return time.Unix(1e9, 0) }}
+		s := Service{Catalog: catalog.New(), Now: func() time.Time { return time.Unix(1e9, 0) }}
 		s.Ask = func(context.Context, *spexv1.ListDeviationsRequest) Answers {
 			asks++
 			a := answers()

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/diagnosis"
 	"github.com/spexio/spex/internal/verdict/impact"
@@ -68,7 +69,7 @@ type prober struct {
 
 // instance returns nil unless an instance of the specification has the identifier.
 func (p prober) instance(id string) *fsm.InstanceView {
-	v, ok := p.shard.Instance(fsm.Key{Namespace: p.req.Namespace, ID: id})
+	v, ok := p.shard.Instance(machine.Key{Namespace: p.req.Namespace, ID: id})
 	if !ok || v.Spec.Name != p.req.Spec {
 		return nil
 	}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -66,7 +66,7 @@ func (r *Room) Enter(ctx context.Context, parts int) (leave func(), err error) {
 }
 
 func crowded() error {
-	e := fsm.Errorf(typesv1.Reason_REASON_QUEUE_FULL, "other long lists of deviations take the memory of this node: try again after a pause, or use another node")
+	e := refusal.Errorf(typesv1.Reason_REASON_QUEUE_FULL, "other long lists of deviations take the memory of this node: try again after a pause, or use another node")
 	e.NotApplied = true
 	return e
 }

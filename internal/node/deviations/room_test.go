@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/triage"
@@ -47,7 +47,7 @@ func TestTheEntriesThatARequestSelectsHaveRoomFirst(t *testing.T) {
 	for want, ids := range map[string][]string{"frequent": nil, "rare": {triage.ID(entries[0].Key)}} {
 		r := reader{req: &spexv1.ListDeviationsRequest{Namespace: "shop", Ids: ids}}
 		resp := &spexv1.ListDeviationsResponse{}
-		r.addParts(fsm.NewCatalog(), resp, entries, 1)
+		r.addParts(catalog.New(), resp, entries, 1)
 		if len(resp.List) != 1 || resp.List[0].InstanceState != want || resp.ListTruncated != (ids == nil) {
 			t.Errorf("the ids %v: %v", ids, resp)
 		}

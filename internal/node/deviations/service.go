@@ -11,7 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/settle"
@@ -25,7 +26,7 @@ import (
 
 // Service responds to requests that the caller has validated. Its fields are all that this needs.
 type Service struct {
-	Catalog *fsm.Catalog
+	Catalog *catalog.Catalog
 	Now     func() time.Time
 	// Ask asks all shards, and makes Catalog as new as the request wants it.
 	Ask func(context.Context, *spexv1.ListDeviationsRequest) Answers
@@ -34,7 +35,7 @@ type Service struct {
 	// Probe asks the leaders of all shards.
 	Probe func(context.Context, *peerv1.ProbeRequest) Probes
 	// Propose has the catalog apply a command, and returns once Catalog shows the effect.
-	Propose func(context.Context, *statev1.Command) (*fsm.CatalogResult, error)
+	Propose func(context.Context, *statev1.Command) (*catalog.Result, error)
 }
 
 // Answers is what Service.Ask has got.
@@ -118,7 +119,7 @@ func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest, 
 		f.Parts, f.Checked, f.BlindSpots = append(f.Parts, a.GetList()...), append(f.Checked, a.GetChecked()...), append(f.BlindSpots, a.GetBlindSpots()...)
 	}
 	hidden := func(spec string, version uint64, last *timestamppb.Timestamp) bool {
-		return !limits.Allow(namespace, spec) || Decisions{s.Catalog}.DeletedSince(fsm.SpecKey{Namespace: namespace, Name: spec, Version: version}, last.AsTime())
+		return !limits.Allow(namespace, spec) || Decisions{s.Catalog}.DeletedSince(machine.SpecKey{Namespace: namespace, Name: spec, Version: version}, last.AsTime())
 	}
 	hiddenPart := func(d *spexv1.DeviationInfo) bool {
 		return hidden(d.GetSpec(), d.GetSpecVersion(), d.GetLastStoredTime())
@@ -136,7 +137,7 @@ func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest, 
 		keepWithin(&f, specs)
 	}
 	for _, d := range f.Steps {
-		api.Note(s.Catalog, fsm.SpecKey{Namespace: namespace, Name: d.GetSpec(), Version: d.GetSpecVersion()}, d)
+		api.Note(s.Catalog, machine.SpecKey{Namespace: namespace, Name: d.GetSpec(), Version: d.GetSpecVersion()}, d)
 	}
 	s.addSpecs(ctx, &f, req)
 	resp.Failures = withFailures(resp.Failures, s.addImpacts(ctx, namespace, f))

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/triage"
@@ -18,7 +18,7 @@ import (
 )
 
 func TestNothingIsMarkedWithAnOldCatalog(t *testing.T) {
-	s := Service{Catalog: fsm.NewCatalog(), Now: time.Now, Ask: func(context.Context, *spexv1.ListDeviationsRequest) Answers { return Answers{OldCatalog: true} }}
+	s := Service{Catalog: catalog.New(), Now: time.Now, Ask: func(context.Context, *spexv1.ListDeviationsRequest) Answers { return Answers{OldCatalog: true} }}
 	_, err := s.Mark(t.Context(), &spexv1.MarkDeviationsRequest{Namespace: "default", Ids: []string{"0123456789"}, State: "fixed"})
 	if err == nil || api.ErrorOf(err).Reason != typesv1.Reason_REASON_UNAVAILABLE || !strings.Contains(err.Error(), "newest states") {
 		t.Errorf("the error is %v", err)
@@ -45,7 +45,7 @@ func TestAWithdrawalCountsWhileOnlyOneShardHasTheVersion(t *testing.T) {
 	}
 	for onParent := range uint64(2) {
 		for count, want := range map[uint64][]uint64{1: nil, 3: {2}} {
-			s := Service{Catalog: fsm.NewCatalog(), Now: time.Now, Ask: func(context.Context, *spexv1.ListDeviationsRequest) Answers {
+			s := Service{Catalog: catalog.New(), Now: time.Now, Ask: func(context.Context, *spexv1.ListDeviationsRequest) Answers {
 				return Answers{Shards: []*spexv1.ListDeviationsResponse{answer(onParent, count, 0), answer(1-onParent, 0, 1)}}
 			}}
 			var got []uint64

@@ -8,11 +8,14 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/reports"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -56,7 +59,7 @@ type young struct {
 
 // settle adds to a response until when findings have settled, and how many have not. entries holds the shard's counted findings, and
 // before is the id of the last report before the response was begun.
-func (r reader) settle(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse, entries []*ledger.Entry, now time.Time, before uint64) {
+func (r reader) settle(catalog *catalog.Catalog, resp *spexv1.ListDeviationsResponse, entries []*ledger.Entry, now time.Time, before uint64) {
 	y := young{
 		shard: r.shard, req: r.req, before: before, after: r.shard.LastReport(), until: map[string]int64{}, oldest: now.UnixNano(),
 		parts: map[partKey]*spexv1.DeviationInfo{}, revised: map[string]bool{}, unchecked: map[uncheckedKey]uint64{},
@@ -65,7 +68,7 @@ func (r reader) settle(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse
 	horizon := catalog.Horizon()
 	age := catalog.Settings().WithDefaults().SettleTime
 	for _, name := range r.settledSpecs(catalog) {
-		key := fsm.SpecKey{Namespace: r.req.GetNamespace(), Name: name}
+		key := machine.SpecKey{Namespace: r.req.GetNamespace(), Name: name}
 		until := settle.Until(now, age, horizon.Of(key), r.shard.MissingSince(key, now, min(age, settle.Quiet)))
 		until = time.Unix(0, min(until.UnixNano(), r.outboxes.Until(name)))
 		r.of(name).SettledUntil = timestamppb.New(until)
@@ -82,7 +85,7 @@ func (r reader) settle(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse
 	}
 	lost := r.shard.LostReports()
 	y.read(lost)
-	if next := r.shard.Reports(lost, fsm.ReportFilter{}, 1).Reports; lost > 0 && len(next) > 0 {
+	if next := r.shard.Reports(lost, reports.Filter{}, 1).Reports; lost > 0 && len(next) > 0 {
 		y.estimate(next[0].GetTime())
 	}
 	for _, d := range y.parts {
@@ -118,7 +121,7 @@ func (y *young) repeatsIn(e *ledger.Entry) (n uint64) {
 }
 
 // settledSpecs returns the specifications for which a response says until when their findings have settled.
-func (r reader) settledSpecs(catalog *fsm.Catalog) (names []string) {
+func (r reader) settledSpecs(catalog *catalog.Catalog) (names []string) {
 	if r.req.GetSettling().GetOnlyTime() && r.req.GetSpec() != "" { // also a deleted one, whose instances go on
 		return []string{r.req.GetSpec()}
 	}
@@ -133,7 +136,7 @@ func (r reader) settledSpecs(catalog *fsm.Catalog) (names []string) {
 // read counts the young findings, the newest first, down to the reports that are lost. It goes on until it has the newest settled
 // finding of each deviation that has young ones.
 func (y *young) read(lost uint64) {
-	filter := fsm.ReportFilter{Namespace: y.req.GetNamespace(), Kinds: revisableKinds, Backward: true}
+	filter := reports.Filter{Namespace: y.req.GetNamespace(), Kinds: revisableKinds, Backward: true}
 	if y.req.GetSpec() != "" {
 		filter.Specs = []string{y.req.GetSpec()}
 	}
@@ -233,7 +236,7 @@ func (y *young) estimate(lostBefore int64) {
 		}
 	}
 	y.shard.SelectDeviations(fsm.DeviationSelection{
-		Namespace: y.req.GetNamespace(), Spec: y.req.GetSpec(), Wants: func(fsm.SpecKey, model.Transition) bool { return false },
+		Namespace: y.req.GetNamespace(), Spec: y.req.GetSpec(), Wants: func(machine.SpecKey, model.Transition) bool { return false },
 		LeftOut: func(d fsm.DeviationCount) {
 			byCourse(ledger.Key{Spec: d.Spec.Name, Version: d.Spec.Version, Kind: ledger.Step, Transition: d.Transition}, d.Course)
 		},

@@ -12,6 +12,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/settle"
@@ -28,15 +30,15 @@ import (
 // OfShard returns what one shard has for a request. It does not apply the limit: a deviation that is rare here may be frequent
 // on other shards. But it returns no more than most deviating steps, and as many other parts; the response says if it lacks some.
 // The catalog may be a little old.
-func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsRequest, most int, now time.Time) *spexv1.ListDeviationsResponse {
+func OfShard(shard *fsm.Shard, catalog *catalog.Catalog, req *spexv1.ListDeviationsRequest, most int, now time.Time) *spexv1.ListDeviationsResponse {
 	return reader{shard: shard, req: req}.read(catalog, most, now)
 }
 
-func (r reader) read(catalog *fsm.Catalog, most int, now time.Time) *spexv1.ListDeviationsResponse {
+func (r reader) read(catalog *catalog.Catalog, most int, now time.Time) *spexv1.ListDeviationsResponse {
 	shard, req := r.shard, r.req
 	lastReport := shard.LastReport()
 	resp := &spexv1.ListDeviationsResponse{Overflow: api.Overflow(shard, req), Rules: api.Rules(shard, req)}
-	leftOut := leftOutSteps{req: req, versions: map[fsm.SpecKey]reader{}}
+	leftOut := leftOutSteps{req: req, versions: map[machine.SpecKey]reader{}}
 	if r.outline {
 		resp.Deviations, resp.Truncated = r.outlineSteps(most, leftOut.count)
 	} else {
@@ -104,21 +106,21 @@ func (r reader) read(catalog *fsm.Catalog, most int, now time.Time) *spexv1.List
 }
 
 // isOfDeleted reports whether the specification of an entry without a version was deleted after all that the entry has counted.
-func isOfDeleted(catalog *fsm.Catalog, e *ledger.Entry) bool {
-	return e.Count > 0 && Decisions{catalog}.DeletedSince(fsm.SpecKey{Namespace: e.Namespace, Name: e.Spec}, time.Unix(0, e.Last))
+func isOfDeleted(catalog *catalog.Catalog, e *ledger.Entry) bool {
+	return e.Count > 0 && Decisions{catalog}.DeletedSince(machine.SpecKey{Namespace: e.Namespace, Name: e.Spec}, time.Unix(0, e.Last))
 }
 
 // isVoidAndDeleted reports whether all findings of an entry are withdrawn, and its version is deleted. The time of such an entry would
 // bring back what other shards have found before the deletion.
-func isVoidAndDeleted(catalog *fsm.Catalog, e *ledger.Entry) bool {
+func isVoidAndDeleted(catalog *catalog.Catalog, e *ledger.Entry) bool {
 	void := e.Withdrawn > 0 && e.Count == e.Withdrawn && e.Course.End(e.Last) == 0
-	return void && Decisions{catalog}.ofDeleted(fsm.SpecKey{Namespace: e.Namespace, Name: e.Spec, Version: e.Version}, e.Last)
+	return void && Decisions{catalog}.ofDeleted(machine.SpecKey{Namespace: e.Namespace, Name: e.Spec, Version: e.Version}, e.Last)
 }
 
 // horizonOf returns a horizon behind which only the deadlines lie that a request asks about.
-func horizonOf(catalog *fsm.Catalog, req *spexv1.ListDeviationsRequest) fsm.Horizon {
+func horizonOf(catalog *catalog.Catalog, req *spexv1.ListDeviationsRequest) machine.Horizon {
 	all := catalog.Horizon()
-	return func(key fsm.SpecKey) int64 {
+	return func(key machine.SpecKey) int64 {
 		if key.Namespace != req.GetNamespace() || cmp.Or(req.GetSpec(), key.Name) != key.Name {
 			return math.MinInt64
 		}
@@ -151,10 +153,10 @@ func talliedKey(name string, t *typesv1.Transition) ledger.Key {
 }
 
 // doubts returns the parts about the instances that are in doubt now.
-func (r reader) doubts(catalog *fsm.Catalog) []*spexv1.BlindSpot {
+func (r reader) doubts(catalog *catalog.Catalog) []*spexv1.BlindSpot {
 	namespace := r.req.GetNamespace()
 	doubts := slices.DeleteFunc(r.shard.Doubts(namespace, r.req.GetSpec()), func(d ledger.Doubt) bool {
-		return catalog.Deleted(fsm.SpecKey{Namespace: namespace, Name: d.Spec, Version: d.Version}) || cmp.Or(r.req.GetSpecVersion(), d.Version) != d.Version
+		return catalog.Deleted(machine.SpecKey{Namespace: namespace, Name: d.Spec, Version: d.Version}) || cmp.Or(r.req.GetSpecVersion(), d.Version) != d.Version
 	})
 	return triage.DoubtParts(doubts, func(name string, version uint64) *typesv1.Specification {
 		v, _ := catalog.Spec(namespace, name, version)
@@ -211,7 +213,7 @@ func (r reader) part(e *ledger.Entry) *spexv1.DeviationInfo {
 		}
 		d.Conformance, d.LastInstance, d.LastEventTime, d.Explanation = e.Conformance, o.Instance, o.EventTime, o.Explanation
 		if proof := e.Recent[0].GetRunViolation(); proof != nil {
-			d.RunViolation = r.shard.RunViolation(fsm.SpecKeyOf(e.Recent[0].GetSpec()), proof)
+			d.RunViolation = r.shard.RunViolation(machine.SpecKeyOf(e.Recent[0].GetSpec()), proof)
 			d.Explanation = d.RunViolation.GetExplanation()
 		}
 	}
@@ -296,7 +298,7 @@ func (r reader) of(name string) *spexv1.Checked {
 }
 
 // countSteps finds out how many steps the shard has checked. The tallies have the steps that were ok, and the deviations all others.
-func (r reader) countSteps(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse, now time.Time) {
+func (r reader) countSteps(catalog *catalog.Catalog, resp *spexv1.ListDeviationsResponse, now time.Time) {
 	namespace, ranged := r.req.GetNamespace(), r.req.GetSince() != nil || r.req.GetUntil() != nil
 	for _, v := range catalog.Specs(namespace) {
 		if first := v.Key; cmp.Or(r.req.GetSpec(), first.Name) == first.Name {
@@ -349,10 +351,10 @@ func (r reader) owe(name, action string, steps uint64) {
 }
 
 // countPart counts the steps of a part, unless another part or a tally has them.
-func (r reader) countPart(catalog *fsm.Catalog, d *spexv1.DeviationInfo) {
+func (r reader) countPart(catalog *catalog.Catalog, d *spexv1.DeviationInfo) {
 	all, last := triage.Seen(d)
 	counted := d.Kind == "" || d.SpecVersion == 0 && (d.Kind == triage.Step || d.Kind == triage.Unlisted)
-	if counted && !(Decisions{catalog}).ofDeleted(fsm.SpecKey{Namespace: r.req.GetNamespace(), Name: d.Spec, Version: d.SpecVersion}, last) {
+	if counted && !(Decisions{catalog}).ofDeleted(machine.SpecKey{Namespace: r.req.GetNamespace(), Name: d.Spec, Version: d.SpecVersion}, last) {
 		steps := r.untallied(d, stepCount{all, sumOf(d.Course)})
 		r.add(d.Spec, d.GetTransition().GetAction(), steps.all, steps.inTime, last)
 		r.owe(d.Spec, d.GetTransition().GetAction(), d.Withdrawn+d.WithdrawnConsequences)
@@ -383,9 +385,9 @@ func sumOf(course []int64) uint64 {
 
 // countInstances adds what exists, is overdue, or waits. It returns the instances that the newest rules do not reach, and
 // those that could be accused of what the newest version allows.
-func (r reader) countInstances(catalog *fsm.Catalog, states []fsm.StateCount) (older []*spexv1.BlindSpot) {
-	misses := map[fsm.SpecKey]func(state string) bool{}
-	exposed := map[fsm.SpecKey]func(state string) bool{}
+func (r reader) countInstances(catalog *catalog.Catalog, states []fsm.StateCount) (older []*spexv1.BlindSpot) {
+	misses := map[machine.SpecKey]func(state string) bool{}
+	exposed := map[machine.SpecKey]func(state string) bool{}
 	for _, s := range states {
 		if catalog.Deleted(s.Spec) || cmp.Or(r.req.GetSpecVersion(), s.Spec.Version) != s.Spec.Version {
 			continue

@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -31,13 +34,13 @@ func snapshotOf(t *testing.T, records ...*statev1.Record) *bytes.Buffer {
 
 // The time of a withdrawn finding would bring back what other shards have found before the deletion.
 func TestAShardLeavesOutTheWithdrawnFindingsOfADeletedVersion(t *testing.T) {
-	key, now := fsm.SpecKey{Namespace: "shop", Name: "order", Version: 1}, time.Unix(1e9, 0)
+	key, now := machine.SpecKey{Namespace: "shop", Name: "order", Version: 1}, time.Unix(1e9, 0)
 	for _, tt := range []struct {
 		deleted   bool
 		withdrawn uint64
 		parts     int
 	}{{true, 1, 0}, {true, 0, 1}, {false, 1, 1}} {
-		catalog, shard := fsm.NewCatalog(), fsm.NewShard()
+		catalog, shard := catalog.New(), fsm.NewShard()
 		version := &statev1.SpecVersionRecord{Spec: key.Proto(), Specification: &typesv1.Specification{Name: "order"}, Deleted: tt.deleted}
 		err := catalog.Restore(snapshotOf(t,
 			&statev1.Record{Kind: &statev1.Record_CatalogHeader{CatalogHeader: &statev1.CatalogHeader{}}},
@@ -48,7 +51,7 @@ func TestAShardLeavesOutTheWithdrawnFindingsOfADeletedVersion(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := ledger.Entry{Key: ledger.Key{Namespace: "shop", Spec: "order", Version: 1, Kind: ledger.Timeout}, Count: 1, Withdrawn: tt.withdrawn, Last: now.UnixNano()}
-		header := &statev1.ShardHeader{FeatureLevel: fsm.FeatureLevel}
+		header := &statev1.ShardHeader{FeatureLevel: feature.Newest}
 		if err := shard.Restore(snapshotOf(t, &statev1.Record{Kind: &statev1.Record_ShardHeader{ShardHeader: header}}, e.Record())); err != nil {
 			t.Fatal(err)
 		}
@@ -60,7 +63,7 @@ func TestAShardLeavesOutTheWithdrawnFindingsOfADeletedVersion(t *testing.T) {
 }
 
 func TestAShardSendsOnlyThePartsThatTheIDsNeed(t *testing.T) {
-	header := &statev1.ShardHeader{FeatureLevel: fsm.FeatureLevel}
+	header := &statev1.ShardHeader{FeatureLevel: feature.Newest}
 	records := []*statev1.Record{{Kind: &statev1.Record_ShardHeader{ShardHeader: header}}}
 	timeout := func(state string) ledger.Key {
 		key := ledger.Key{Namespace: "shop", Spec: "order", Version: 1, Kind: ledger.Timeout}
@@ -77,7 +80,7 @@ func TestAShardSendsOnlyThePartsThatTheIDsNeed(t *testing.T) {
 	}
 	for state, want := range map[string]int{"sent": 0, "paid": 1, "": 2} {
 		req := &spexv1.ListDeviationsRequest{Namespace: "shop", Ids: []string{timeout(state).ID()}, Periods: &spexv1.Periods{}}
-		if parts := OfShard(shard, fsm.NewCatalog(), req, 10, time.Unix(1e9, 0)).List; len(parts) != want {
+		if parts := OfShard(shard, catalog.New(), req, 10, time.Unix(1e9, 0)).List; len(parts) != want {
 			t.Errorf("for the state %q: %v, want %d parts", state, parts, want)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -21,7 +21,7 @@ func TestTheSearchForInstancesIsBounded(t *testing.T) {
 			shard.Deviations = append(shard.Deviations, &spexv1.DeviationInfo{Spec: "order", Transition: step, Count: 1, Conformance: conformance.Forbidden, LastInstance: instance})
 		}
 		probes := 0
-		s := Service{Catalog: fsm.NewCatalog(), Now: time.Now}
+		s := Service{Catalog: catalog.New(), Now: time.Now}
 		s.Ask = func(context.Context, *spexv1.ListDeviationsRequest) Answers {
 			return Answers{Shards: []*spexv1.ListDeviationsResponse{shard}}
 		}

@@ -10,7 +10,7 @@
 // writes the changed records, their index keys and the rest of the state in one atomic ingestion. The log may be cut only
 // behind a checkpoint. Models, counts, deviations, reports and waiting steps are bounded, so they also stay in memory.
 //
-// Below fsm.LevelDisk, full snapshots are written too, and the state on disk is only derived from them. So neither an upgrade
+// Below feature.Disk, full snapshots are written too, and the state on disk is only derived from them. So neither an upgrade
 // nor a rollback needs another conversion.
 //
 // # One database for each replica
@@ -32,6 +32,7 @@ import (
 	"syscall"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
@@ -174,7 +175,7 @@ func (m *Machine) Shard() *fsm.Shard { return m.shard }
 func (m *Machine) Applied() uint64 { return m.shard.Applied() }
 
 // Snapshot pins a view of the whole state, which the caller must release.
-func (m *Machine) Snapshot() fsm.Snapshot { return m.shard.Snapshot() }
+func (m *Machine) Snapshot() machine.Snapshot { return m.shard.Snapshot() }
 
 // Bytes returns how much of the disk the state takes.
 func (m *Machine) Bytes() int64 { return m.store.Load().Bytes() }
@@ -186,18 +187,18 @@ func (m *Machine) SetCacheBytes(n int64) {
 }
 
 // Apply applies an entry. It does not wait for room in the cache: call AwaitRoom first.
-func (m *Machine) Apply(index uint64, data []byte) ([]fsm.Result, error) {
+func (m *Machine) Apply(index uint64, data []byte) ([]machine.Result, error) {
 	m.opts.Budget.note(m, len(data))
 	return m.applied(m.shard.Apply(index, data))
 }
 
 // ApplyUnread is Apply for an entry whose results no caller reads; see fsm.Shard.ApplyUnread.
-func (m *Machine) ApplyUnread(index uint64, data []byte) ([]fsm.Result, error) {
+func (m *Machine) ApplyUnread(index uint64, data []byte) ([]machine.Result, error) {
 	m.opts.Budget.note(m, len(data))
 	return m.applied(m.shard.ApplyUnread(index, data))
 }
 
-func (m *Machine) applied(results []fsm.Result, err error) ([]fsm.Result, error) {
+func (m *Machine) applied(results []machine.Result, err error) ([]machine.Result, error) {
 	if err == nil {
 		err = m.after()
 	}

@@ -12,9 +12,9 @@ import (
 	"go.uber.org/goleak"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
+	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/sys/bug"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -61,7 +61,7 @@ func TestADirectoryHasOneOwner(t *testing.T) {
 	second := o
 	second.Owner, second.Dir = "second", o.Dir+"-clone"
 	use(t, o, func(m *Machine) {
-		apply(t, m, 5, fsm.LevelDisk)
+		apply(t, m, 5, feature.Disk)
 		must(t, m.Checkpoint(t.Context()))
 		must(t, m.CloneTo(second.Dir))
 	})
@@ -85,7 +85,7 @@ func TestADirectoryHasOneOwner(t *testing.T) {
 func TestRestoreNeverTakesTheStateBack(t *testing.T) {
 	var full bytes.Buffer
 	use(t, options(t), func(m *Machine) {
-		apply(t, m, 5, fsm.LevelDisk-1)
+		apply(t, m, 5, feature.Disk-1)
 		if m.Marker() != nil {
 			t.Error("there is a marker while earlier releases may come back")
 		}
@@ -102,11 +102,11 @@ func TestRestoreNeverTakesTheStateBack(t *testing.T) {
 		}
 	})
 	use(t, options(t), func(m *Machine) {
-		if err := m.Restore(bytes.NewReader(full.Bytes()[:full.Len()-1])); !errors.Is(err, fsm.ErrSnapshot) || m.Applied() != 0 {
+		if err := m.Restore(bytes.NewReader(full.Bytes()[:full.Len()-1])); !errors.Is(err, snapshot.ErrDamaged) || m.Applied() != 0 {
 			t.Errorf("a cut snapshot: %v, at entry %d", err, m.Applied())
 		}
 		must(t, m.Restore(bytes.NewReader(full.Bytes())))
-		apply(t, m, 6, fsm.LevelDisk)
+		apply(t, m, 6, feature.Disk)
 		for _, older := range [][]byte{full.Bytes(), Marker(5), m.Marker()} {
 			if err := m.Restore(bytes.NewReader(older)); err != nil || m.Applied() != 6 {
 				t.Errorf("%.20q: %v, at entry %d", older, err, m.Applied())
@@ -122,7 +122,7 @@ func TestRestoreNeverTakesTheStateBack(t *testing.T) {
 func TestOnlyWrongBytesAreDamage(t *testing.T) {
 	for cause, want := range map[error]error{
 		pebblekv.ErrDamaged: ErrDamaged,
-		fsm.ErrSnapshot:     ErrDamaged,
+		snapshot.ErrDamaged: ErrDamaged,
 		syscall.EMFILE:      ErrUnavailable,
 		feature.ErrNewer:    ErrUnavailable,
 		bug.Err:             bug.Err,

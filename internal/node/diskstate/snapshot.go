@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/sys/failpoint"
@@ -37,10 +37,10 @@ func Marker(applied uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte(markerMagic), applied)
 }
 
-// Marker returns the marker for the present state. It returns nil below fsm.LevelDisk: a release that may still come
+// Marker returns the marker for the present state. It returns nil below feature.Disk: a release that may still come
 // back, or that other replicas run, needs full snapshots.
 func (m *Machine) Marker() []byte {
-	if m.shard.Level() < fsm.LevelDisk {
+	if m.shard.Level() < feature.Disk {
 		return nil
 	}
 	return Marker(m.shard.Applied())
@@ -110,11 +110,11 @@ func (i *interruptible) Read(p []byte) (int, error) {
 	return i.r.Read(p)
 }
 
-// Converts reports whether a full snapshot is from before fsm.LevelDisk, and Restore would load it. It reads only its
+// Converts reports whether a full snapshot is from before feature.Disk, and Restore would load it. It reads only its
 // beginning.
 func (m *Machine) Converts(full io.Reader) bool {
 	h := headerOf(full)
-	return h.level < fsm.LevelDisk && !m.has(h)
+	return h.level < feature.Disk && !m.has(h)
 }
 
 // header is what the first record of a full snapshot says. It is zero if there is no such record.

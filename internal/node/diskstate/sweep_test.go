@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 )
 
 func TestMachinesSweepInTurnsAndNotDuringSplits(t *testing.T) {
@@ -32,7 +32,7 @@ func TestMachinesSweepInTurnsAndNotDuringSplits(t *testing.T) {
 
 func TestAllBytesAreOwnOnceNothingIsLeftToSweep(t *testing.T) {
 	use(t, options(t), func(m *Machine) {
-		apply(t, m, 5, fsm.LevelDisk)
+		apply(t, m, 5, feature.Disk)
 		must(t, m.Checkpoint(t.Context()))
 		m.kept.Store(1)
 		if own := m.OwnBytes(); own != 1 {

@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"hash/maphash"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/timeline"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -15,7 +16,7 @@ var hashSeed = maphash.MakeSeed()
 // Instance is the hash of an instance's key, and 0 for no instance. Two instances with one hash merely share their turns.
 type Instance uint64
 
-func instanceOf(key fsm.Key) Instance { return Instance(maphash.Comparable(hashSeed, key) | 1) }
+func instanceOf(key machine.Key) Instance { return Instance(maphash.Comparable(hashSeed, key) | 1) }
 
 // Command is what a budget must know about a command.
 type Command struct {
@@ -47,7 +48,7 @@ func Describe(cmd *statev1.Command) Command {
 	if key == nil {
 		return Command{}
 	}
-	return Command{instanceOf(fsm.KeyOf(key)), orderOf(cmd)}
+	return Command{instanceOf(machine.KeyOf(key)), orderOf(cmd)}
 }
 
 // keyOf returns the instance of a command that must not overtake the steps of that instance, and nil for any other command.
@@ -101,7 +102,7 @@ type trail struct {
 func (t trail) then(next order) trail {
 	t.risky = max(t.risky-1, 0)
 	if !next.plainlyFollows(t.last) {
-		t.risky = fsm.MaxReplayed
+		t.risky = judge.MaxReplayed
 	}
 	if next.eventTime == 0 {
 		next.eventTime, next.process = t.last.eventTime, t.last.process

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -140,7 +140,7 @@ func TestRiskyStepsGetMoreRoomWhileTheyAreCheap(t *testing.T) {
 
 func TestACostlyInstanceGoesOnAndRecovers(t *testing.T) {
 	onReplica(t, func(t *testing.T, r *replica) {
-		wallet := fsm.Key{Namespace: "shop", ID: "w"}
+		wallet := machine.Key{Namespace: "shop", ID: "w"}
 		r.apply(stepsOf(1, 1), time.Second, 100)
 		if got := r.admits(stepsOf(2, 50)); got != 1 || !r.Costly(wallet) {
 			t.Errorf("the entry takes %d steps; costly: %t", got, r.Costly(wallet))

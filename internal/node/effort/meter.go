@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -54,7 +54,7 @@ type entry struct {
 // slowest is the command of an entry that took longest.
 type slowest struct {
 	took time.Duration
-	key  fsm.Key
+	key  machine.Key
 	spec string
 }
 
@@ -75,7 +75,7 @@ func (m *Meter) BeginCommands() {
 // EndCommand is called after each command, with the specification and the number of steps of its instance.
 func (m *Meter) EndCommand(cmd *statev1.Command, spec string, steps uint64) {
 	e, subject := &m.entry, keyOf(cmd)
-	key := fsm.KeyOf(subject)
+	key := machine.KeyOf(subject)
 	took := time.Since(e.began) - e.elapsed
 	e.elapsed += took
 	e.commands++
@@ -132,7 +132,7 @@ func (m *Meter) EndEntry(index uint64) {
 }
 
 // Costly reports whether the recent commands of an instance were costly. A nil Meter knows no such instance.
-func (m *Meter) Costly(key fsm.Key) bool {
+func (m *Meter) Costly(key machine.Key) bool {
 	if m == nil {
 		return false
 	}

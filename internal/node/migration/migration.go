@@ -9,9 +9,12 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/verdict/sieve"
 	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -28,15 +31,15 @@ const (
 )
 
 // Target returns the newest version of the specification of a request, if instances can move there.
-func Target(catalog *fsm.Catalog, req *spexv1.MigrateInstancesRequest) (fsm.SpecKey, error) {
-	v, ok := catalog.Spec(req.GetNamespace(), req.GetSpec(), 0)
+func Target(cat *catalog.Catalog, req *spexv1.MigrateInstancesRequest) (machine.SpecKey, error) {
+	v, ok := cat.Spec(req.GetNamespace(), req.GetSpec(), 0)
 	switch want := req.GetSpecVersion(); {
 	case !ok:
-		return v.Key, fsm.NoSpec(req.GetNamespace(), req.GetSpec(), 0)
+		return v.Key, catalog.NoSpec(req.GetNamespace(), req.GetSpec(), 0)
 	case want != 0 && want != v.Key.Version:
-		return v.Key, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the newest version of %q is %d, not %d: begin the migration again", v.Key.Name, v.Key.Version, want)
+		return v.Key, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the newest version of %q is %d, not %d: begin the migration again", v.Key.Name, v.Key.Version, want)
 	case v.Model.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT:
-		return v.Key, fsm.Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "version %d of %q has no implementation model: import one before the migration", v.Key.Version, v.Key.Name)
+		return v.Key, refusal.Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "version %d of %q has no implementation model: import one before the migration", v.Key.Version, v.Key.Name)
 	}
 	return v.Key, nil
 }
@@ -46,7 +49,7 @@ type Page struct {
 	// Command is nil if the page changes nothing. It may name no instance.
 	Command *statev1.Command
 
-	to   fsm.SpecKey
+	to   machine.SpecKey
 	plan []fsm.Move
 	// next is the identifier after which the next page begins, empty at the end.
 	next string
@@ -56,7 +59,7 @@ type Page struct {
 
 // Planner plans the pages of a shard.
 type Planner struct {
-	Catalog *fsm.Catalog
+	Catalog *catalog.Catalog
 	Shard   *fsm.Shard
 	Queries *query.Cache
 	// Now is the time against which expressions measure ages.
@@ -66,7 +69,7 @@ type Planner struct {
 }
 
 // Plan returns the page after an identifier. If where is not empty, only the instances move for which it is true.
-func (p Planner) Plan(to fsm.SpecKey, where, after string) (page *Page, err error) {
+func (p Planner) Plan(to machine.SpecKey, where, after string) (page *Page, err error) {
 	var e *query.Expression
 	only := &sieve.Migration{Superseded: p.Superseded}
 	if where != "" {
@@ -172,8 +175,8 @@ func (p *Page) Count(done []fsm.Move, splits []*statev1.Split) *spexv1.MigrateIn
 			}
 			m, done = done[0], done[1:]
 		}
-		switch key := (fsm.Key{Namespace: p.to.Namespace, ID: m.ID}); {
-		case slices.ContainsFunc(splits, func(s *statev1.Split) bool { return fsm.ChildSlots(s).Owns(key) }):
+		switch key := (machine.Key{Namespace: p.to.Namespace, ID: m.ID}); {
+		case slices.ContainsFunc(splits, func(s *statev1.Split) bool { return machine.ChildSlots(s).Owns(key) }):
 		case m.Stays != "":
 			protocol.AddStayed(resp, &spexv1.StayedInstances{Reason: m.Stays, State: m.State, Instances: 1, Examples: []string{m.ID}})
 		case m.From == p.to.Version:

@@ -4,7 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -28,14 +29,14 @@ func Retention(s *typesv1.Specification) string {
 }
 
 // RetentionDiffers reports whether another version that the catalog keeps prunes in another way than a version.
-func RetentionDiffers(catalog *fsm.Catalog, to fsm.SpecKey) bool {
-	target, _ := catalog.Spec(to.Namespace, to.Name, to.Version)
-	first := catalog.FirstVersion(to)
-	return slices.ContainsFunc(catalog.Models(), func(m fsm.ModelStatus) bool {
+func RetentionDiffers(cat *catalog.Catalog, to machine.SpecKey) bool {
+	target, _ := cat.Spec(to.Namespace, to.Name, to.Version)
+	first := cat.FirstVersion(to)
+	return slices.ContainsFunc(cat.Models(), func(m catalog.ModelStatus) bool {
 		if m.Key.Namespace != to.Namespace || m.Key.Name != to.Name || m.Key.Version < first {
 			return false
 		}
-		other, ok := catalog.Spec(to.Namespace, to.Name, m.Key.Version)
+		other, ok := cat.Spec(to.Namespace, to.Name, m.Key.Version)
 		return ok && Retention(other.Definition) != Retention(target.Definition)
 	})
 }

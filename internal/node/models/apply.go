@@ -3,7 +3,8 @@ package models
 import (
 	"context"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -31,16 +32,16 @@ func (n *Service) apply(ctx context.Context, namespace string, s *typesv1.Specif
 }
 
 // introduce makes s the newest version in place of before, which is empty if there is none.
-func (n *Service) introduce(ctx context.Context, namespace string, before fsm.SpecView, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
+func (n *Service) introduce(ctx context.Context, namespace string, before catalog.SpecView, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
 	intro := &statev1.Introduction{Specification: s}
-	var res *fsm.CatalogResult
+	var res *catalog.Result
 	var err error
 	if api.Introduces(n.Catalog.Cluster()) {
 		if _, same := n.Catalog.SameVersion(namespace, s); !same && before.Model.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
 			// The new model also adopts what the shards have learned, so they first hand
 			// that over to the catalog. If a shard does not answer, the new model must
 			// learn again what only that shard knows.
-			if _, _, err = n.Gather(ctx, fsm.SpecKey{}, false); err != nil {
+			if _, _, err = n.Gather(ctx, machine.SpecKey{}, false); err != nil {
 				return nil, err
 			}
 		}
@@ -86,7 +87,7 @@ func (n *Service) TakeModel(ctx context.Context, req *spexv1.ImportModelRequest)
 }
 
 // take makes the change of TakeModel, and sets v.Model to the new model.
-func (n *Service) take(ctx context.Context, v *fsm.SpecView, req *spexv1.ImportModelRequest) (*spexv1.ImportModelResponse, error) {
+func (n *Service) take(ctx context.Context, v *catalog.SpecView, req *spexv1.ImportModelRequest) (*spexv1.ImportModelResponse, error) {
 	if m, ok := n.Catalog.Model(v.Key); ok { // it may have changed while Alone waited
 		v.Model = m
 	}

@@ -10,6 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -29,7 +31,7 @@ type Follower struct {
 	// ID and Machine are the shard. Catalog has what this process knows of the models.
 	ID      uint32
 	Machine *fsm.Shard
-	Catalog *fsm.Catalog
+	Catalog *catalog.Catalog
 	// Now returns the time that the next entry of the shard would have.
 	Now func() time.Time
 	// Principal is the principal of the commands that bring the shard up to date.
@@ -70,7 +72,7 @@ func (r *Follower) SendOutbox(ctx context.Context) (more bool, err error) {
 
 // FollowCatalog brings the shard up to date with the catalog: its settings, and the
 // versions and modes of its models.
-func (r *Follower) FollowCatalog(ctx context.Context, models []fsm.ModelStatus) error {
+func (r *Follower) FollowCatalog(ctx context.Context, models []catalog.ModelStatus) error {
 	modes, err := r.newSettings(ctx)
 	return errors.Join(err, r.follow(ctx, models, modes))
 }
@@ -94,12 +96,12 @@ func (r *Follower) newSettings(ctx context.Context) ([]*statev1.Command, error) 
 }
 
 // FollowModels is FollowCatalog without the settings.
-func (r *Follower) FollowModels(ctx context.Context, models []fsm.ModelStatus) error {
+func (r *Follower) FollowModels(ctx context.Context, models []catalog.ModelStatus) error {
 	return r.follow(ctx, models, nil)
 }
 
 // follow brings models up to date on the shard. It proposes their modes last, after the commands that modes already has.
-func (r *Follower) follow(ctx context.Context, models []fsm.ModelStatus, modes []*statev1.Command) error {
+func (r *Follower) follow(ctx context.Context, models []catalog.ModelStatus, modes []*statev1.Command) error {
 	var errs []error
 	for _, m := range models {
 		st, known := r.Machine.Spec(m.Key)
@@ -140,7 +142,7 @@ func (r *Follower) follow(ctx context.Context, models []fsm.ModelStatus, modes [
 }
 
 // complete adds what an installed version lacks: the frontier table, if an old release has installed it, or a rollout that has ended.
-func (r *Follower) complete(ctx context.Context, m fsm.ModelStatus, st fsm.SpecStatus) error {
+func (r *Follower) complete(ctx context.Context, m catalog.ModelStatus, st fsm.SpecStatus) error {
 	view, ok := r.Catalog.Spec(m.Key.Namespace, m.Key.Name, m.Key.Version)
 	if !ok {
 		return errors.New("the catalog does not have this version")
@@ -159,12 +161,12 @@ func (r *Follower) complete(ctx context.Context, m fsm.ModelStatus, st fsm.SpecS
 
 // NeedsEveryShard reports whether a model is in a mode that takes effect only after every
 // shard has logged it, even a shard that does not know the specification.
-func NeedsEveryShard(m fsm.ModelStatus) bool {
+func NeedsEveryShard(m catalog.ModelStatus) bool {
 	return m.Mode == typesv1.ModelMode_MODEL_MODE_SEALING || m.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
 }
 
 // Acknowledge reports to the catalog which modes the shard has adopted.
-func (r *Follower) Acknowledge(ctx context.Context, models []fsm.ModelStatus) error {
+func (r *Follower) Acknowledge(ctx context.Context, models []catalog.ModelStatus) error {
 	report, size := &statev1.ReportShard{Shard: r.ID}, 0
 	send := func() error {
 		if len(report.Acknowledgements) == 0 {
@@ -194,7 +196,7 @@ func (r *Follower) Acknowledge(ctx context.Context, models []fsm.ModelStatus) er
 // modeAdopted reports whether the shard should acknowledge the mode of a model: the shard
 // has adopted the catalog's mode, and a change of the mode may wait for the
 // acknowledgement.
-func (r *Follower) modeAdopted(m fsm.ModelStatus) bool {
+func (r *Follower) modeAdopted(m catalog.ModelStatus) bool {
 	st, known := r.Machine.Spec(m.Key)
 	switch m.Mode {
 	case typesv1.ModelMode_MODEL_MODE_SEALED:
@@ -212,7 +214,7 @@ func (r *Follower) modeAdopted(m fsm.ModelStatus) bool {
 
 // extendModel adds to the shard's model what the catalog's model has gained since the version
 // that the shard has. That version is the parameter from.
-func (r *Follower) extendModel(ctx context.Context, key fsm.SpecKey, from uint64) error {
+func (r *Follower) extendModel(ctx context.Context, key machine.SpecKey, from uint64) error {
 	content, _, ok := r.Catalog.ModelContent(key, from)
 	if !ok {
 		return nil
@@ -223,7 +225,7 @@ func (r *Follower) extendModel(ctx context.Context, key fsm.SpecKey, from uint64
 }
 
 func (r *Follower) proposePayload(ctx context.Context, content proto.Message, command func(*statev1.Payload) *statev1.Command) error {
-	payload, chunks, err := fsm.NewPayload(content)
+	payload, chunks, err := machine.NewPayload(content)
 	if err != nil {
 		return err
 	}
@@ -243,7 +245,7 @@ func (r *Follower) proposePayload(ctx context.Context, content proto.Message, co
 }
 
 // Install proposes a version of a specification to the shard, with the model and the mode that Catalog has for it.
-func (r *Follower) Install(ctx context.Context, view fsm.SpecView) error {
+func (r *Follower) Install(ctx context.Context, view catalog.SpecView) error {
 	key := view.Key
 	content, m, ok := r.Catalog.ModelContent(key, 0)
 	if !ok {
@@ -267,7 +269,7 @@ func (r *Follower) Install(ctx context.Context, view fsm.SpecView) error {
 // firstVersion returns the version under which the shards count how often the transitions
 // of a specification happened. It returns 0 if the feature level of the cluster is too low
 // for these counts.
-func (r *Follower) firstVersion(key fsm.SpecKey) uint64 {
+func (r *Follower) firstVersion(key machine.SpecKey) uint64 {
 	if !api.Introduces(r.Catalog.Cluster()) {
 		return 0
 	}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/failpoint"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -19,19 +21,19 @@ const jointBatch = 32
 // Joint judges each deviation together with the earlier ones of all shards. Its fields are all that this needs.
 type Joint struct {
 	// Catalog has the models and their deviations.
-	Catalog *fsm.Catalog
+	Catalog *catalog.Catalog
 	// Checker returns the checker of the model of v; see api.Checker.
-	Checker func(v fsm.SpecView) (*model.Checker, error)
+	Checker func(v catalog.SpecView) (*model.Checker, error)
 	// Compute runs f, which may take seconds, and returns nil once it has ended. It may wait for a running computation
 	// with the same key instead; see Judge.Compute.
-	Compute func(ctx context.Context, key any, about fsm.SpecKey, f func()) error
+	Compute func(ctx context.Context, key any, about machine.SpecKey, f func()) error
 	// Record has the catalog apply commands in their order.
 	Record func(ctx context.Context, cmds []*statev1.Command) error
 }
 
 // JudgeTogether judges the next deviations from one model, and reports whether there may
 // be more of them.
-func (c *Joint) JudgeTogether(ctx context.Context, m fsm.ModelStatus) (more bool, err error) {
+func (c *Joint) JudgeTogether(ctx context.Context, m catalog.ModelStatus) (more bool, err error) {
 	if m.Mode != typesv1.ModelMode_MODEL_MODE_SEALED {
 		return false, nil
 	}
@@ -40,9 +42,9 @@ func (c *Joint) JudgeTogether(ctx context.Context, m fsm.ModelStatus) (more bool
 		return false, nil
 	}
 	m.Version = task.ModelVersion
-	checker, err := c.Checker(fsm.SpecView{Key: m.Key, Definition: task.Definition, Model: m})
+	checker, err := c.Checker(catalog.SpecView{Key: m.Key, Definition: task.Definition, Model: m})
 	if err != nil {
-		if fsm.ReasonOf(err) == typesv1.Reason_REASON_MODEL_CHANGED {
+		if refusal.ReasonOf(err) == typesv1.Reason_REASON_MODEL_CHANGED {
 			return true, nil
 		}
 		return false, err
@@ -63,6 +65,6 @@ func (c *Joint) JudgeTogether(ctx context.Context, m fsm.ModelStatus) (more bool
 
 // jointKey is the key of a joint judgement among the computations of the judge.
 type jointKey struct {
-	spec           fsm.SpecKey
+	spec           machine.SpecKey
 	model, pending uint64
 }

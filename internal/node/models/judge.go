@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/panics"
@@ -43,8 +45,8 @@ type Judge struct {
 	computing map[any]*computation
 	// load counts the running computations of each specification. turns has, by
 	// specification, the loops to wake when one of these computations ends.
-	load  map[fsm.SpecKey]int
-	turns map[fsm.SpecKey]map[signal.Wake]struct{}
+	load  map[machine.SpecKey]int
+	turns map[machine.SpecKey]map[signal.Wake]struct{}
 }
 
 // computation is one running computation. done is closed when it has ended.
@@ -71,7 +73,7 @@ type verdictKey struct {
 func NewJudge(before func(fsm.Case), log *slog.Logger) *Judge {
 	return &Judge{
 		before: before, log: log, caches: map[uint64]*judgeCache{},
-		computing: map[any]*computation{}, load: map[fsm.SpecKey]int{}, turns: map[fsm.SpecKey]map[signal.Wake]struct{}{},
+		computing: map[any]*computation{}, load: map[machine.SpecKey]int{}, turns: map[machine.SpecKey]map[signal.Wake]struct{}{},
 	}
 }
 
@@ -91,7 +93,7 @@ func (j *Judge) cacheAfter(r *statev1.Restore) *judgeCache {
 // nil if the verdict is not known yet, because it is being computed or must wait for other
 // computations. In this case, the caller should repeat the call when its signal, the
 // parameter again, is set.
-func (j *Judge) Judge(cluster fsm.Cluster, shard uint32, machine *fsm.Shard, c fsm.Case, again signal.Wake) (*statev1.Command, error) {
+func (j *Judge) Judge(cluster catalog.Cluster, shard uint32, machine *fsm.Shard, c fsm.Case, again signal.Wake) (*statev1.Command, error) {
 	vk := verdictKey{api.ModelKey{Spec: c.Spec, Version: c.ModelVersion}, pendingKey{shard, c.PendingVersion, c.Accepted}, c.Transition}
 	res, known, err := j.compute(vk, machine, c, again)
 	if err != nil || !known {
@@ -149,7 +151,7 @@ func waitFor(done <-chan struct{}, d time.Duration) bool {
 
 // turnLocked registers the signal of a loop, the parameter again, to be set when a
 // computation for the specification ends. The caller holds j.mu.
-func (j *Judge) turnLocked(key fsm.SpecKey, again signal.Wake) {
+func (j *Judge) turnLocked(key machine.SpecKey, again signal.Wake) {
 	if again == nil {
 		return
 	}
@@ -161,7 +163,7 @@ func (j *Judge) turnLocked(key fsm.SpecKey, again signal.Wake) {
 
 // Compute runs f on its own goroutine, unless a computation with the same key is running, and waits until the
 // computation has ended, even by a panic. If ctx ends first, Compute returns its error, and the computation continues.
-func (j *Judge) Compute(ctx context.Context, key any, about fsm.SpecKey, f func()) error {
+func (j *Judge) Compute(ctx context.Context, key any, about machine.SpecKey, f func()) error {
 	select {
 	case <-j.startComputation(key, about, f):
 		return nil
@@ -173,7 +175,7 @@ func (j *Judge) Compute(ctx context.Context, key any, about fsm.SpecKey, f func(
 // startComputation runs f on its own goroutine, unless a computation with the same key is
 // running. The returned channel is closed when the computation ends. After Close,
 // startComputation starts nothing, and the channel is never closed.
-func (j *Judge) startComputation(key any, load fsm.SpecKey, f func()) <-chan struct{} {
+func (j *Judge) startComputation(key any, load machine.SpecKey, f func()) <-chan struct{} {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if c := j.computing[key]; c != nil {
@@ -195,7 +197,7 @@ func (j *Judge) startComputation(key any, load fsm.SpecKey, f func()) <-chan str
 	return c.done
 }
 
-func (j *Judge) endComputation(key any, load fsm.SpecKey, c *computation) {
+func (j *Judge) endComputation(key any, load machine.SpecKey, c *computation) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	delete(j.computing, key)

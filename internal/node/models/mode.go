@@ -4,7 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -33,13 +35,13 @@ func (n *Service) LearnModel(ctx context.Context, req *spexv1.LearnModelRequest)
 }
 
 // ChangeMode proposes a mode for a model, and does not wait for the shards. timeout is the time for a seal.
-func (n *Service) ChangeMode(ctx context.Context, key fsm.SpecKey, mode typesv1.ModelMode, timeout time.Duration) (*fsm.CatalogResult, error) {
-	return alone(ctx, n, func() (*fsm.CatalogResult, error) {
+func (n *Service) ChangeMode(ctx context.Context, key machine.SpecKey, mode typesv1.ModelMode, timeout time.Duration) (*catalog.Result, error) {
+	return alone(ctx, n, func() (*catalog.Result, error) {
 		return n.setMode(ctx, &statev1.ChangeModelMode{Spec: key.Proto(), Mode: mode, TimeoutNanos: int64(timeout)})
 	})
 }
 
-func (n *Service) setMode(ctx context.Context, change *statev1.ChangeModelMode) (*fsm.CatalogResult, error) {
+func (n *Service) setMode(ctx context.Context, change *statev1.ChangeModelMode) (*catalog.Result, error) {
 	return n.Propose(ctx, &statev1.Command{Kind: &statev1.Command_ChangeModelMode{ChangeModelMode: change}})
 }
 
@@ -47,7 +49,7 @@ func (n *Service) setMode(ctx context.Context, change *statev1.ChangeModelMode) 
 // sealed model. If since is the mode revision of a seal, adopted fails if the model has
 // returned to learning after that revision. If since is 0, adopted also succeeds for a
 // model that is learning.
-func (n *Service) adopted(ctx context.Context, key fsm.SpecKey, since uint64) (m fsm.ModelStatus, err error) {
+func (n *Service) adopted(ctx context.Context, key machine.SpecKey, since uint64) (m catalog.ModelStatus, err error) {
 	err = n.Await(ctx, func() (bool, error) {
 		var ok bool
 		if m, ok = n.Catalog.Model(key); !ok {
@@ -60,7 +62,7 @@ func (n *Service) adopted(ctx context.Context, key fsm.SpecKey, since uint64) (m
 			return false, nil
 		}
 		if since != 0 && m.ModeRevision > since {
-			return false, fsm.Errorf(typesv1.Reason_REASON_SEAL_ABORTED, "the model of %q was not sealed: a shard did not hand over in time what it learned, or a client let the model learn again. Seal the model again once `spex cluster status` shows a leader for every shard", key.Name)
+			return false, refusal.Errorf(typesv1.Reason_REASON_SEAL_ABORTED, "the model of %q was not sealed: a shard did not hand over in time what it learned, or a client let the model learn again. Seal the model again once `spex cluster status` shows a leader for every shard", key.Name)
 		}
 		return true, nil
 	})
@@ -74,7 +76,7 @@ func (n *Service) adopted(ctx context.Context, key fsm.SpecKey, since uint64) (m
 
 // acknowledgedByAll reports whether every shard has adopted the mode of a model. A split may add a shard while a caller
 // waits for that.
-func (n *Service) acknowledgedByAll(m fsm.ModelStatus) bool {
+func (n *Service) acknowledgedByAll(m catalog.ModelStatus) bool {
 	return len(m.Acknowledged) >= int(n.Catalog.Cluster().Shards)
 }
 

@@ -3,14 +3,15 @@ package models
 import (
 	"context"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // ListModels lists the models of the specifications of a namespace.
 func (n *Service) ListModels(ctx context.Context, req *spexv1.ListModelsRequest) (*spexv1.ListModelsResponse, error) {
-	_, failures, err := n.Gather(ctx, fsm.SpecKey{}, false)
+	_, failures, err := n.Gather(ctx, machine.SpecKey{}, false)
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +27,7 @@ func (n *Service) ListModels(ctx context.Context, req *spexv1.ListModelsRequest)
 
 // ReadModel returns a model with its transitions in order, and how often they happened.
 func (n *Service) ReadModel(ctx context.Context, req *spexv1.GetModelRequest) (*spexv1.GetModelResponse, error) {
-	counts, failures, err := n.Gather(ctx, fsm.SpecKey{Namespace: req.GetNamespace(), Name: req.GetSpec(), Version: req.GetSpecVersion()}, req.GetSeries())
+	counts, failures, err := n.Gather(ctx, machine.SpecKey{Namespace: req.GetNamespace(), Name: req.GetSpec(), Version: req.GetSpecVersion()}, req.GetSeries())
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +43,7 @@ func (n *Service) ReadModel(ctx context.Context, req *spexv1.GetModelRequest) (*
 // modelInfo returns the description of a model for an answer. If check is set, the
 // description also states whether the model is equivalent to its specification, provided
 // that this is known before ctx ends.
-func (n *Service) modelInfo(ctx context.Context, v fsm.SpecView, check bool) *spexv1.ModelInfo {
+func (n *Service) modelInfo(ctx context.Context, v catalog.SpecView, check bool) *spexv1.ModelInfo {
 	info := api.ModelInfo(v.Model, n.Catalog.Cluster().Shards)
 	if !check {
 		return info
@@ -53,8 +54,8 @@ func (n *Service) modelInfo(ctx context.Context, v fsm.SpecView, check bool) *sp
 
 // checkedInfo calls modelInfo with check set, for an answer about one model. It waits no
 // longer than CheckContext allows.
-func (n *Service) checkedInfo(ctx context.Context, v fsm.SpecView) *spexv1.ModelInfo {
-	v = n.recount(ctx, []fsm.SpecView{v})[0]
+func (n *Service) checkedInfo(ctx context.Context, v catalog.SpecView) *spexv1.ModelInfo {
+	v = n.recount(ctx, []catalog.SpecView{v})[0]
 	ctx, cancel := n.CheckContext(ctx)
 	defer cancel()
 	return n.modelInfo(ctx, v, true)

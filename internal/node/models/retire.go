@@ -3,7 +3,8 @@ package models
 import (
 	"context"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -12,7 +13,7 @@ const retireBatch = 100
 
 // RetireOldVersions begins to retire the oldest versions of the specifications that have more versions than the catalog
 // is set to keep, and all versions of deleted specifications. propose has the catalog apply a command. It returns the versions that it has marked, also with an error.
-func RetireOldVersions(ctx context.Context, catalog *fsm.Catalog, propose func(context.Context, *statev1.Command) (*fsm.CatalogResult, error)) (begun []fsm.SpecKey, err error) {
+func RetireOldVersions(ctx context.Context, catalog *catalog.Catalog, propose func(context.Context, *statev1.Command) (*catalog.Result, error)) (begun []machine.SpecKey, err error) {
 	for _, key := range catalog.Retirable(retireBatch) {
 		res, err := propose(ctx, &statev1.Command{Principal: "spex/retire", Kind: &statev1.Command_RetireSpecification{
 			RetireSpecification: &statev1.RetireSpecification{Spec: key.Proto()},
@@ -31,8 +32,8 @@ func RetireOldVersions(ctx context.Context, catalog *fsm.Catalog, propose func(c
 //
 // Tombstones refer to their version until a log entry removes them, and an idle shard logs nothing. So if no version can be dropped
 // while tombstones are old enough to go, Drops returns a command all the same: its entry removes some.
-func (r *Follower) Drops(models []fsm.ModelStatus) (cmds []*statev1.Command) {
-	var waiting *fsm.SpecKey
+func (r *Follower) Drops(models []catalog.ModelStatus) (cmds []*statev1.Command) {
+	var waiting *machine.SpecKey
 	for i := range models {
 		m := &models[i]
 		if !m.Retiring || r.hasForgotten(m) {
@@ -52,7 +53,7 @@ func (r *Follower) Drops(models []fsm.ModelStatus) (cmds []*statev1.Command) {
 
 // hasForgotten reports whether the shard has dropped a version so long ago that its note has expired. The catalog keeps the version
 // while other shards need it.
-func (r *Follower) hasForgotten(m *fsm.ModelStatus) bool {
+func (r *Follower) hasForgotten(m *catalog.ModelStatus) bool {
 	if !m.DroppedByShard(r.ID) {
 		return false
 	}
@@ -60,14 +61,14 @@ func (r *Follower) hasForgotten(m *fsm.ModelStatus) bool {
 	return !known
 }
 
-func (r *Follower) drop(key fsm.SpecKey) *statev1.Command {
+func (r *Follower) drop(key machine.SpecKey) *statev1.Command {
 	drop := &statev1.DropSpecification{Spec: key.Proto(), DeletedAt: r.Catalog.DeletedAt(key.Namespace, key.Name)}
 	return &statev1.Command{Principal: "spex/retire", Kind: &statev1.Command_DropSpecification{DropSpecification: drop}}
 }
 
 // DropRetired drops the versions that are being retired and that nothing on the shard
 // refers to, and reports them to the catalog.
-func (r *Follower) DropRetired(ctx context.Context, models []fsm.ModelStatus) error {
+func (r *Follower) DropRetired(ctx context.Context, models []catalog.ModelStatus) error {
 	cmds := r.Drops(models)
 	if len(cmds) > 0 {
 		if err := r.Propose(ctx, cmds[:min(len(cmds), syncBatch)]); err != nil {

@@ -3,7 +3,8 @@ package models
 import (
 	"context"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/wire/callctx"
@@ -13,8 +14,8 @@ import (
 )
 
 func (n *Service) review() *api.Review {
-	change := func(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
-		return alone(ctx, n, func() (*fsm.CatalogResult, error) { return n.Propose(ctx, cmd) })
+	change := func(ctx context.Context, cmd *statev1.Command) (*catalog.Result, error) {
+		return alone(ctx, n, func() (*catalog.Result, error) { return n.Propose(ctx, cmd) })
 	}
 	return &api.Review{Catalog: n.Catalog, Spec: n.newestSpec, Seen: n.seenToDeviate, Compare: n.Compare, Change: change}
 }
@@ -41,13 +42,13 @@ func (n *Service) AcceptDeviations(ctx context.Context, req *spexv1.AcceptDeviat
 // a transition is probably a typing error. If the catalog does not know a transition,
 // seenToDeviate asks the shards. The catalog may lack a deviation because a shard has not
 // handed it over yet, or because the catalog is full.
-func (n *Service) seenToDeviate(ctx context.Context, key fsm.SpecKey, list []*typesv1.Transition) error {
+func (n *Service) seenToDeviate(ctx context.Context, key machine.SpecKey, list []*typesv1.Transition) error {
 	open := api.Unseen(n.Catalog, key, list)
 	if len(open) == 0 {
 		return nil
 	}
 	resp, err := n.Deviations(ctx, &spexv1.ListDeviationsRequest{
-		Namespace: key.Namespace, Spec: key.Name, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Limit: fsm.MaxDeviations,
+		Namespace: key.Namespace, Spec: key.Name, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Limit: machine.MaxDeviations,
 	})
 	if err != nil {
 		return err
@@ -80,7 +81,7 @@ func (n *Service) ListModelHistory(ctx context.Context, req *spexv1.ListModelHis
 	}
 	events, m, _ := n.Catalog.ModelHistory(v.Key)
 	v.Model = m
-	v = n.recount(ctx, []fsm.SpecView{v})[0]
+	v = n.recount(ctx, []catalog.SpecView{v})[0]
 	resp := api.History(n.modelInfo(ctx, v, false), events, req.GetLimit())
 	if req.GetAcceptances() {
 		resp.Acceptances = acceptancePage(n.Catalog.Acceptances(v.Key, req.GetAcceptancesAfter(), maxAcceptances+1))

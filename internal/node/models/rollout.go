@@ -8,11 +8,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/spec/rollout"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -34,7 +35,7 @@ func (n *Service) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRe
 			return nil, err
 		}
 		versions := n.Catalog.Versions(req.Namespace, req.Spec)
-		var before fsm.SpecView
+		var before catalog.SpecView
 		if len(versions) > 0 {
 			before = versions[0]
 		}
@@ -53,13 +54,13 @@ func (n *Service) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRe
 }
 
 // versionAfter returns the definition that is the newest after a request. versions has the newest first.
-func versionAfter(req *spexv1.ChangeRolloutRequest, versions []fsm.SpecView, s *typesv1.Specification, count CountStates) (*typesv1.Specification, error) {
+func versionAfter(req *spexv1.ChangeRolloutRequest, versions []catalog.SpecView, s *typesv1.Specification, count CountStates) (*typesv1.Specification, error) {
 	begins := req.Action == spexv1.RolloutAction_ROLLOUT_ACTION_BEGIN
 	switch {
 	case len(versions) == 0 && begins:
 		return s, nil
 	case len(versions) == 0:
-		return nil, fsm.NoSpec(req.Namespace, req.Spec, 0)
+		return nil, catalog.NoSpec(req.Namespace, req.Spec, 0)
 	case !begins:
 		return endOfRollout(versions, req.Action == spexv1.RolloutAction_ROLLOUT_ACTION_ABORT)
 	case versions[0].Definition.GetRollout() != nil:
@@ -111,7 +112,7 @@ func correctedBridge(open, s *typesv1.Specification) (*typesv1.Specification, er
 
 // endOfRollout returns the version that finishes or aborts a rollout. Without an open one, it returns the newest version, unless
 // the caller would then believe that a change is taken back.
-func endOfRollout(versions []fsm.SpecView, abort bool) (*typesv1.Specification, error) {
+func endOfRollout(versions []catalog.SpecView, abort bool) (*typesv1.Specification, error) {
 	newest := versions[0].Definition
 	if newest.GetRollout() != nil {
 		from, to, err := rollout.Ends(newest)
@@ -134,7 +135,7 @@ func endOfRollout(versions []fsm.SpecView, abort bool) (*typesv1.Specification, 
 
 // applyDuringRollout answers a plain apply while a bridge is the newest version. Programs apply their file whenever they start, so
 // neither file of the rollout may end it.
-func (n *Service) applyDuringRollout(open fsm.SpecView, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
+func (n *Service) applyDuringRollout(open catalog.SpecView, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
 	from, to, err := rollout.Ends(open.Definition)
 	if err != nil {
 		return nil, err
@@ -161,12 +162,12 @@ func rolloutIsOpen(s *typesv1.Specification, why string) error {
 }
 
 func invalid(format string, args ...any) error {
-	return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, format, args...)
+	return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, format, args...)
 }
 
 // selectMovable returns the expression for the instances that move to a version with a number: those of all versions to a bridge,
 // and else those of bridges. Versions for which the expression has no room keep their instances.
-func selectMovable(versions []fsm.SpecView, target *typesv1.Specification, number uint64, level uint32) string {
+func selectMovable(versions []catalog.SpecView, target *typesv1.Specification, number uint64, level uint32) string {
 	inDoubt := "state_unknown"
 	if level < feature.RolloutEnd {
 		inDoubt = "lacks_step"

@@ -3,13 +3,14 @@ package models
 import (
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 func TestAnEarlierReleaseKeepsMoreInstancesInTheBridge(t *testing.T) {
-	bridge := fsm.SpecView{Key: fsm.SpecKey{Version: 2}, Definition: &typesv1.Specification{Rollout: &typesv1.Rollout{FromVersion: 1}}}
+	bridge := catalog.SpecView{Key: machine.SpecKey{Version: 2}, Definition: &typesv1.Specification{Rollout: &typesv1.Rollout{FromVersion: 1}}}
 	previous := []*typesv1.Rule{{Program: []*typesv1.Instruction{{Op: "previous", Field: "f"}}}}
 	for _, c := range []struct {
 		level uint32
@@ -20,7 +21,7 @@ func TestAnEarlierReleaseKeepsMoreInstancesInTheBridge(t *testing.T) {
 		{feature.Rollout, previous, ""},
 		{feature.RolloutEnd, previous, "spec_version == 2 && !state_unknown"},
 	} {
-		if got := selectMovable([]fsm.SpecView{bridge}, &typesv1.Specification{Rules: c.rules}, 3, c.level); got != c.want {
+		if got := selectMovable([]catalog.SpecView{bridge}, &typesv1.Specification{Rules: c.rules}, 3, c.level); got != c.want {
 			t.Errorf("level %d with the rules %v moves %q, want %q", c.level, c.rules, got, c.want)
 		}
 	}

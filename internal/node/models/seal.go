@@ -3,7 +3,7 @@ package models
 import (
 	"context"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/node/api"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -33,7 +33,7 @@ func (n *Service) SealModel(ctx context.Context, req *spexv1.SealModelRequest) (
 }
 
 // seal takes the three steps of SealModel, and sets v.Model to the sealed model.
-func (n *Service) seal(ctx context.Context, v *fsm.SpecView, req *spexv1.SealModelRequest) (*spexv1.SealModelResponse, error) {
+func (n *Service) seal(ctx context.Context, v *catalog.SpecView, req *spexv1.SealModelRequest) (*spexv1.SealModelResponse, error) {
 	timeout := n.SealTimeout(ctx)
 	held := api.Introduces(n.Catalog.Cluster())
 	if !held {
@@ -67,8 +67,8 @@ func (n *Service) seal(ctx context.Context, v *fsm.SpecView, req *spexv1.SealMod
 // with the given mode revision. It publishes the sealed model. If the model has a forbidden
 // transition and the request has ACTION_REFUSE, finishSeal returns the model to learning
 // instead.
-func (n *Service) finishSeal(ctx context.Context, v fsm.SpecView, revision uint64, ask *spexv1.Forbidden) ([]*typesv1.Transition, error) {
-	var m fsm.ModelStatus
+func (n *Service) finishSeal(ctx context.Context, v catalog.SpecView, revision uint64, ask *spexv1.Forbidden) ([]*typesv1.Transition, error) {
+	var m catalog.ModelStatus
 	err := n.Await(ctx, func() (bool, error) {
 		m, _ = n.Catalog.Model(v.Key)
 		return m.ModeRevision != revision || m.Mode != typesv1.ModelMode_MODEL_MODE_SEALING || n.acknowledgedByAll(m), nil
@@ -93,7 +93,7 @@ func (n *Service) finishSeal(ctx context.Context, v fsm.SpecView, revision uint6
 // narrow seals a model that began as its specification, and is therefore sealed from the
 // beginning: it reduces the model to the transitions that have happened, and those that a
 // reviewer accepted.
-func (n *Service) narrow(ctx context.Context, v fsm.SpecView) (*spexv1.SealModelResponse, error) {
+func (n *Service) narrow(ctx context.Context, v catalog.SpecView) (*spexv1.SealModelResponse, error) {
 	counts, failures, err := n.Gather(ctx, v.Key, false)
 	if err != nil {
 		return nil, err

@@ -6,8 +6,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -19,17 +21,17 @@ import (
 type Service struct {
 	// Catalog has what this process knows of the models. Refresh returns once it has everything that was acknowledged
 	// before the call. Spec finds a version in it, 0 for the newest, or says that there is none.
-	Catalog *fsm.Catalog
+	Catalog *catalog.Catalog
 	Refresh func(context.Context) error
-	Spec    func(ctx context.Context, namespace, name string, version uint64) (fsm.SpecView, error)
+	Spec    func(ctx context.Context, namespace, name string, version uint64) (catalog.SpecView, error)
 
 	// Alone runs f, a change that reads Catalog and then proposes. It may keep all other commands out meanwhile, but need
 	// not. If it fails, f may still be running. Only f calls Propose and Upload.
 	Alone func(ctx context.Context, f func() error) error
 	// Propose has the catalog apply a command, and returns once Catalog shows the effect. Upload does the same for a
 	// command whose payload may be too large for one entry.
-	Propose func(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error)
-	Upload  func(ctx context.Context, content proto.Message, command func(*statev1.Payload) *statev1.Command) (*fsm.CatalogResult, error)
+	Propose func(ctx context.Context, cmd *statev1.Command) (*catalog.Result, error)
+	Upload  func(ctx context.Context, content proto.Message, command func(*statev1.Payload) *statev1.Command) (*catalog.Result, error)
 	// Await waits for the shards to follow a command: it calls cond now, and after each change of Catalog, until cond is
 	// done or fails. If the shards follow before Propose and Upload return, there is nothing to wait for: it calls cond once.
 	Await func(ctx context.Context, cond func() (done bool, err error)) error
@@ -38,12 +40,12 @@ type Service struct {
 	// SealTimeout returns how long a seal that begins now may wait for the shards.
 	SealTimeout func(context.Context) time.Duration
 	// StillSealing returns the error of a seal that was refused, and whose model then failed to return to learning.
-	StillSealing func(key fsm.SpecKey, refusal, failure error) error
+	StillSealing func(key machine.SpecKey, refusal, failure error) error
 
 	// Gather returns once Catalog has what the shards learned before the call, but for the shards that it names as failed.
 	// If key has a name, it also returns how often the transitions of that specification happened, with series over time,
 	// and the shards take over its model if that is learning.
-	Gather func(ctx context.Context, key fsm.SpecKey, series bool) (api.Counts, []*spexv1.ShardFailure, error)
+	Gather func(ctx context.Context, key machine.SpecKey, series bool) (api.Counts, []*spexv1.ShardFailure, error)
 	// Deviations lists the deviations that the shards have.
 	Deviations func(context.Context, *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error)
 	// DeviatingSteps returns what the function DeviatingSteps says on all shards, and false unless each has responded.
@@ -52,15 +54,15 @@ type Service struct {
 	// CheckContext bounds how long an answer waits for results that it can do without.
 	CheckContext func(context.Context) (context.Context, context.CancelFunc)
 	// Equivalent reports whether a model is equivalent to its specification, and nil if that is not known in time.
-	Equivalent func(ctx context.Context, v fsm.SpecView) *bool
+	Equivalent func(ctx context.Context, v catalog.SpecView) *bool
 	// Compare is api.Review.Compare.
-	Compare func(ctx context.Context, v fsm.SpecView, list []*typesv1.Transition) (before, after *api.Comparison, err error)
+	Compare func(ctx context.Context, v catalog.SpecView, list []*typesv1.Transition) (before, after *api.Comparison, err error)
 }
 
 // newestSpec finds a version like Spec does, but the result reflects everything that was acknowledged before the call.
-func (n *Service) newestSpec(ctx context.Context, namespace, name string, version uint64) (fsm.SpecView, error) {
+func (n *Service) newestSpec(ctx context.Context, namespace, name string, version uint64) (catalog.SpecView, error) {
 	if err := n.Refresh(ctx); err != nil {
-		return fsm.SpecView{}, err
+		return catalog.SpecView{}, err
 	}
 	return n.Spec(ctx, namespace, name, version)
 }
@@ -78,6 +80,6 @@ func alone[T any](ctx context.Context, n *Service, f func() (*T, error)) (*T, er
 	return result, nil
 }
 
-func unavailable(format string, args ...any) *fsm.Error {
-	return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, format, args...)
+func unavailable(format string, args ...any) *refusal.Error {
+	return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, format, args...)
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
@@ -24,11 +26,13 @@ import (
 // recountPatience bounds the wait for the shards.
 const recountPatience = 2 * time.Second
 
-func mayOvercount(v fsm.SpecView) bool { return v.Model.Deviations > 0 && lookup.Judges(v.Definition) }
+func mayOvercount(v catalog.SpecView) bool {
+	return v.Model.Deviations > 0 && lookup.Judges(v.Definition)
+}
 
 // recount lowers the numbers of deviations of versions in one namespace to what the shards still have. If the shards do not tell
 // in time, the numbers stay.
-func (n *Service) recount(ctx context.Context, versions []fsm.SpecView) []fsm.SpecView {
+func (n *Service) recount(ctx context.Context, versions []catalog.SpecView) []catalog.SpecView {
 	if n.Catalog.Cluster().FeatureLevel < feature.Order || !slices.ContainsFunc(versions, mayOvercount) {
 		return versions
 	}
@@ -56,27 +60,27 @@ func (n *Service) recount(ctx context.Context, versions []fsm.SpecView) []fsm.Sp
 
 // needsList reports whether only the list of deviations gives the right number for a version. The list hides the steps from before a
 // deletion, and knows the rejections that have left the history of the model.
-func (n *Service) needsList(v fsm.SpecView) bool {
+func (n *Service) needsList(v catalog.SpecView) bool {
 	if !mayOvercount(v) {
 		return false
 	}
 	events, _, _ := n.Catalog.ModelHistory(v.Key)
-	return n.Catalog.Cluster().FeatureLevel < feature.QuickCounts || n.Catalog.Deleted(v.Key) || len(events) >= fsm.MaxModelEvents
+	return n.Catalog.Cluster().FeatureLevel < feature.QuickCounts || n.Catalog.Deleted(v.Key) || len(events) >= catalog.MaxModelEvents
 }
 
 // countByList counts the deviating transitions of each version that have a step and are not rejected, from the list of deviations. An
 // empty spec matches all. It returns false if the list is incomplete.
-func (n *Service) countByList(ctx context.Context, namespace, spec string) (map[fsm.SpecKey]int, bool) {
+func (n *Service) countByList(ctx context.Context, namespace, spec string) (map[machine.SpecKey]int, bool) {
 	resp, err := n.Deviations(ctx, &spexv1.ListDeviationsRequest{
 		Namespace: namespace, Spec: spec, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Limit: api.MaxDeviations,
 	})
 	if err != nil || len(resp.GetFailures()) > 0 || resp.GetTruncated() {
 		return nil, false
 	}
-	standing := map[fsm.SpecKey]int{}
+	standing := map[machine.SpecKey]int{}
 	for _, d := range resp.GetDeviations() {
 		if d.GetRejection() == nil {
-			standing[fsm.SpecKey{Namespace: namespace, Name: d.GetSpec(), Version: d.GetSpecVersion()}]++
+			standing[machine.SpecKey{Namespace: namespace, Name: d.GetSpec(), Version: d.GetSpecVersion()}]++
 		}
 	}
 	return standing, true
@@ -84,14 +88,14 @@ func (n *Service) countByList(ctx context.Context, namespace, spec string) (map[
 
 // countBySteps counts the deviating transitions of each version that have a step and are not rejected, from two numbers for each
 // transition and shard. An empty spec matches all. It returns false if a shard does not respond.
-func (n *Service) countBySteps(ctx context.Context, namespace, spec string) (map[fsm.SpecKey]int, bool) {
+func (n *Service) countBySteps(ctx context.Context, namespace, spec string) (map[machine.SpecKey]int, bool) {
 	parts, complete := n.DeviatingSteps(ctx, namespace, spec)
 	if !complete {
 		return nil, false
 	}
-	sums := map[fsm.SpecKey]map[uint64]int64{}
+	sums := map[machine.SpecKey]map[uint64]int64{}
 	for _, part := range parts {
-		key := fsm.SpecKey{Namespace: namespace, Name: part.GetSpec(), Version: part.GetSpecVersion()}
+		key := machine.SpecKey{Namespace: namespace, Name: part.GetSpec(), Version: part.GetSpecVersion()}
 		if sums[key] == nil {
 			sums[key] = make(map[uint64]int64, len(part.GetTransitions()))
 		}
@@ -99,7 +103,7 @@ func (n *Service) countBySteps(ctx context.Context, namespace, spec string) (map
 			sums[key][transition] += part.GetSteps()[i]
 		}
 	}
-	standing := map[fsm.SpecKey]int{}
+	standing := map[machine.SpecKey]int{}
 	for key, steps := range sums {
 		for _, t := range n.rejected(key) {
 			delete(steps, hashOf(t))
@@ -114,7 +118,7 @@ func (n *Service) countBySteps(ctx context.Context, namespace, spec string) (map
 }
 
 // rejected returns the transitions that are rejected in a version, as far as the history of its model names them.
-func (n *Service) rejected(key fsm.SpecKey) (list []model.Transition) {
+func (n *Service) rejected(key machine.SpecKey) (list []model.Transition) {
 	events, _, _ := n.Catalog.ModelHistory(key)
 	for _, e := range events {
 		for _, t := range api.ModelTransitions(e.GetTransitions()) {
@@ -130,11 +134,11 @@ func (n *Service) rejected(key fsm.SpecKey) (list []model.Transition) {
 func DeviatingSteps(shard *fsm.Shard, namespace, spec string) (list []*peerv1.DeviatingSteps) {
 	most := shard.CountDeviations(namespace, spec)
 	transitions, steps := make([]uint64, 0, most), make([]int64, 0, most)
-	var version fsm.SpecKey
+	var version machine.SpecKey
 	begin := 0
 	shard.SelectDeviations(fsm.DeviationSelection{
 		Namespace: namespace, Spec: spec,
-		Wants: func(fsm.SpecKey, model.Transition) bool { return false },
+		Wants: func(machine.SpecKey, model.Transition) bool { return false },
 		LeftOut: func(d fsm.DeviationCount) {
 			if d.Spec != version {
 				version, begin = d.Spec, len(steps)

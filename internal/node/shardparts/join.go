@@ -7,7 +7,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/slot"
@@ -22,7 +22,7 @@ type Read func(shard uint32, send func([]byte) error) error
 //
 // This is for programs that know nothing of splits: they count the shards once, and read one after the other. They get
 // Empty for the shards that were split off.
-func Join(shard uint32, founded fsm.Slots, read Read, send func([]byte) error) error {
+func Join(shard uint32, founded machine.Slots, read Read, send func([]byte) error) error {
 	out, starts, founding := snapshot.NewWriter(pieces(send)), Starts{}, Founding{shard: founded}
 	for left := founded; ; shard = starts[left.First] {
 		if shard == 0 {

@@ -8,11 +8,12 @@ package shardparts
 
 import (
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // Founding has the slots that each shard had when its cluster began. Shards that were split off later are not in it.
-type Founding map[uint32]fsm.Slots
+type Founding map[uint32]machine.Slots
 
 // FoundingOf returns the founding of a cluster from any snapshot of its catalog.
 func FoundingOf(h *statev1.CatalogHeader) Founding {
@@ -26,13 +27,13 @@ func FoundingOf(h *statev1.CatalogHeader) Founding {
 		if !later[r.GetShard()] {
 			founder, first = r.GetShard(), r.GetFirst()
 		}
-		f[founder] = fsm.Slots{First: first, End: r.GetLast() + 1}
+		f[founder] = machine.Slots{First: first, End: r.GetLast() + 1}
 	}
 	return f
 }
 
 // SlotsOf returns the slots that a snapshot of a shard has.
-func (f Founding) SlotsOf(shard uint32, h *statev1.ShardHeader) fsm.Slots {
+func (f Founding) SlotsOf(shard uint32, h *statev1.ShardHeader) machine.Slots {
 	if slots, known := fsm.SlotsOf(h); known {
 		return slots
 	}

@@ -11,9 +11,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -28,7 +30,7 @@ const stall = 15 * time.Minute
 
 // Write sends a snapshot of a machine in parts. send may keep them. The snapshot is released as soon as send fails or
 // stalls, also if send has not returned.
-func Write(machine interface{ Snapshot() fsm.Snapshot }, send func([]byte) error) error {
+func Write(machine interface{ Snapshot() machine.Snapshot }, send func([]byte) error) error {
 	ready, gone, written := make(chan []byte), make(chan struct{}), make(chan error, 1)
 	var writing panics.Group
 	defer writing.Wait()
@@ -53,18 +55,18 @@ func Write(machine interface{ Snapshot() fsm.Snapshot }, send func([]byte) error
 	}
 	writing.Wait()
 	if err := <-written; err != nil { // another replica, or another attempt, may do better
-		return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the state was not sent whole: %v", err)
+		return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the state was not sent whole: %v", err)
 	}
 	return nil
 }
 
 // takeSnapshot ends the process after a panic: a machine changes its own state for a snapshot, and may be left half changed.
-func takeSnapshot(machine interface{ Snapshot() fsm.Snapshot }) fsm.Snapshot {
+func takeSnapshot(machine interface{ Snapshot() machine.Snapshot }) machine.Snapshot {
 	defer panics.Recover(func(p *panics.Panic) { panics.EndProcess(p) })
 	return machine.Snapshot()
 }
 
-func write(snap fsm.Snapshot, send func([]byte) error) error {
+func write(snap machine.Snapshot, send func([]byte) error) error {
 	defer snap.Release()
 	w := &parts{send: send}
 	if _, err := snap.WriteTo(w); err != nil {
@@ -126,7 +128,7 @@ func Order(replicas []string, self, leader string) []string {
 func Ask(ctx context.Context, replicas []string, patience time.Duration, send func([]byte) error,
 	ask func(ctx context.Context, node string, send func([]byte) error) error,
 ) error {
-	var err error = fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the shard has no replica")
+	var err error = refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the shard has no replica")
 	for _, node := range replicas {
 		one, cancel := context.WithCancel(ctx)
 		timer := time.AfterFunc(patience, cancel)
@@ -151,12 +153,12 @@ func Restores(cmd *statev1.Command) bool {
 }
 
 // Command returns the command of a step of a restore, and the group that applies it.
-func Command(cluster fsm.Cluster, req *spexv1.RestoreRequest) (group uint32, cmd *statev1.Command, err error) {
-	if cluster.FeatureLevel < fsm.LevelRestore {
-		return 0, nil, feature.Refusal("a restore needs", fsm.LevelRestore, cluster.FeatureLevel, feature.UpgradeAll)
+func Command(cluster catalog.Cluster, req *spexv1.RestoreRequest) (group uint32, cmd *statev1.Command, err error) {
+	if cluster.FeatureLevel < feature.Restore {
+		return 0, nil, feature.Refusal("a restore needs", feature.Restore, cluster.FeatureLevel, feature.UpgradeAll)
 	}
 	invalid := func(format string, args ...any) error {
-		return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, format, args...)
+		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, format, args...)
 	}
 	cmd = &statev1.Command{}
 	switch step := req.GetStep().(type) {

@@ -8,7 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -20,9 +21,9 @@ type large struct {
 	released atomic.Bool
 }
 
-func (l *large) Snapshot() fsm.Snapshot { return l }
-func (l *large) Index() uint64          { return 1 }
-func (l *large) Release()               { l.released.Store(true) }
+func (l *large) Snapshot() machine.Snapshot { return l }
+func (l *large) Index() uint64              { return 1 }
+func (l *large) Release()                   { l.released.Store(true) }
 
 func (l *large) WriteTo(w io.Writer) (int64, error) {
 	for part := make([]byte, partBytes); l.written.Add(1) <= 100; {
@@ -38,7 +39,7 @@ func (l *large) WriteTo(w io.Writer) (int64, error) {
 
 func TestSnapshotsAreAlwaysReleased(t *testing.T) {
 	gone := errors.New("the connection is closed")
-	unavailable := func(err error) bool { return fsm.ReasonOf(err) == typesv1.Reason_REASON_UNAVAILABLE }
+	unavailable := func(err error) bool { return refusal.ReasonOf(err) == typesv1.Reason_REASON_UNAVAILABLE }
 	synctest.Test(t, func(t *testing.T) {
 		m := &large{}
 		if err := Write(m, func([]byte) error { return gone }); err != gone || !m.released.Load() || m.written.Load() > 2 {

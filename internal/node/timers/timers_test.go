@@ -15,8 +15,11 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/verdict/reports"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -53,7 +56,7 @@ func newFakeShard(t *testing.T) *fakeShard {
 			Version: 1, Transition: &typesv1.Transition{From: tr.From, Action: tr.Action, To: tr.To},
 		})
 	}
-	payload, _, err := fsm.NewPayload(content)
+	payload, _, err := machine.NewPayload(content)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,8 +72,8 @@ func (s *fakeShard) now() time.Time {
 	return time.Now().Add(s.skew)
 }
 
-func (s *fakeShard) apply(cmds ...*statev1.Command) []fsm.Result {
-	data, err := proto.Marshal(&statev1.Entry{FeatureLevel: fsm.FeatureLevel, TimeUnixNano: s.now().UnixNano(), Commands: cmds})
+func (s *fakeShard) apply(cmds ...*statev1.Command) []machine.Result {
+	data, err := proto.Marshal(&statev1.Entry{FeatureLevel: feature.Newest, TimeUnixNano: s.now().UnixNano(), Commands: cmds})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -139,7 +142,7 @@ func (s *fakeShard) lead() (end func()) {
 // events lists the reported timeouts and prunes, as id/seq and whether it is a prune.
 func (s *fakeShard) events() []string {
 	var list []string
-	for _, r := range s.machine.Reports(0, fsm.ReportFilter{Kinds: []typesv1.ReportKind{
+	for _, r := range s.machine.Reports(0, reports.Filter{Kinds: []typesv1.ReportKind{
 		typesv1.ReportKind_REPORT_KIND_TIMEOUT, typesv1.ReportKind_REPORT_KIND_PRUNED,
 	}}, 1000).Reports {
 		list = append(list, fmt.Sprintf("%s/%d %v", r.GetStep().GetKey().GetId(), r.GetStep().GetSeq(), r.GetKind() == typesv1.ReportKind_REPORT_KIND_PRUNED))
@@ -336,7 +339,7 @@ func TestPrunesComeInBatchesAndDelayNoTimeout(t *testing.T) {
 		}
 		time.Sleep(time.Until(pruned.Add(instances*pace + pruneEvery)))
 		for i := range instances {
-			if _, exists := s.machine.Instance(fsm.Key{Namespace: "default", ID: fmt.Sprint(i)}); exists {
+			if _, exists := s.machine.Instance(machine.Key{Namespace: "default", ID: fmt.Sprint(i)}); exists {
 				t.Fatalf("instance %d is not pruned", i)
 			}
 		}

@@ -1,7 +1,7 @@
 package workflows
 
 import (
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/internal/verdict/tally"
 )
 
@@ -9,7 +9,7 @@ import (
 const maxRules = 1000
 
 // ruleTotals has Counts.Rules by specification.
-type ruleTotals map[tally.Spec]map[string]fsm.RuleActivity
+type ruleTotals map[tally.Spec]map[string]judge.RuleActivity
 
 // follow returns the totals of the first maxRules rules, and one for the other rules of each specification.
 func (t ruleTotals) follow(specs []*spec) ruleTotals {
@@ -27,7 +27,7 @@ func (t ruleTotals) follow(specs []*spec) ruleTotals {
 				rule = ""
 			}
 			if next[of] == nil {
-				next[of] = map[string]fsm.RuleActivity{}
+				next[of] = map[string]judge.RuleActivity{}
 			}
 			next[of][rule] = t[of][rule]
 		}
@@ -36,10 +36,10 @@ func (t ruleTotals) follow(specs []*spec) ruleTotals {
 }
 
 // add counts for a rule, unless its specification is not followed.
-func (t ruleTotals) add(name fsm.RuleName, a *fsm.RuleActivity) {
+func (t ruleTotals) add(name judge.RuleName, a *judge.RuleActivity) {
 	for _, rule := range []string{name.Rule, ""} {
 		if n, ok := t[name.Spec][rule]; ok {
-			t[name.Spec][rule] = fsm.RuleActivity{
+			t[name.Spec][rule] = judge.RuleActivity{
 				Passed: n.Passed + a.Passed, Broken: n.Broken + a.Broken, Overdue: n.Overdue + a.Overdue,
 				Withdrawn: n.Withdrawn + a.Withdrawn, Unchecked: n.Unchecked + a.Unchecked,
 			}

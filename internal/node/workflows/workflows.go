@@ -7,7 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/verdict/tally"
 	"github.com/spexio/spex/internal/wire/protocol"
 )
@@ -18,32 +20,32 @@ const maxSpecs = 500
 // Counts is what a node knows about a specification in all its versions.
 type Counts struct {
 	// Activity counts the entries that the node has proposed since it started.
-	fsm.Activity
+	judge.Activity
 	// LastStep is when a replica on the node stored the newest step, in Unix nanoseconds; 0 if there was none.
 	LastStep int64
 	// Unlisted counts the deviating steps that are in no listed deviation, on the shards that the node leads.
 	Unlisted uint64
 	// Rules has the counts by the name of the rule. The empty name stands for the rules beyond the limit.
-	Rules map[string]fsm.RuleActivity
+	Rules map[string]judge.RuleActivity
 }
 
 // Reading has the counts by specification. The zero key is always there. It stands for the steps without an instance,
 // and for the specifications beyond the limit. It has no LastStep. Deleted specifications and drills count nowhere.
 type Reading map[tally.Spec]Counts
 
-// Catalog is what a Meter reads of an fsm.Catalog.
+// Catalog is what a Meter reads of an catalog.Catalog.
 type Catalog interface {
-	Models() []fsm.ModelStatus
-	Spec(namespace, name string, version uint64) (fsm.SpecView, bool)
-	FirstVersion(fsm.SpecKey) uint64
+	Models() []catalog.ModelStatus
+	Spec(namespace, name string, version uint64) (catalog.SpecView, bool)
+	FirstVersion(machine.SpecKey) uint64
 }
 
 // Shard is what a Meter reads of an fsm.Shard.
 type Shard interface {
-	TakeActivity() map[tally.Spec]*fsm.Activity
-	TakeRuleActivity() map[fsm.RuleName]*fsm.RuleActivity
-	LastStep(first fsm.SpecKey, versions []uint64) int64
-	Unlisted(fsm.SpecKey) uint64
+	TakeActivity() map[tally.Spec]*judge.Activity
+	TakeRuleActivity() map[judge.RuleName]*judge.RuleActivity
+	LastStep(first machine.SpecKey, versions []uint64) int64
+	Unlisted(machine.SpecKey) uint64
 }
 
 // Replica is a shard on the node.
@@ -55,7 +57,7 @@ type Replica struct {
 // Meter keeps the counts of a node. The zero value is ready, and safe for concurrent use.
 type Meter struct {
 	mu     sync.Mutex // guards the fields below
-	totals map[tally.Spec]*fsm.Activity
+	totals map[tally.Spec]*judge.Activity
 	// beyond has the specifications beyond the limit.
 	beyond map[tally.Spec]bool
 	rules  ruleTotals
@@ -99,9 +101,9 @@ func (m *Meter) Read(catalog Catalog, replicas []Replica) Reading {
 
 // followLocked keeps totals for the first maxSpecs specifications, and forgets all others.
 func (m *Meter) followLocked(specs []*spec) {
-	next := map[tally.Spec]*fsm.Activity{{}: {}}
+	next := map[tally.Spec]*judge.Activity{{}: {}}
 	for _, s := range specs[:min(len(specs), maxSpecs)] {
-		next[s.Spec] = &fsm.Activity{}
+		next[s.Spec] = &judge.Activity{}
 	}
 	for name, total := range m.totals {
 		if next[name] != nil {
@@ -136,7 +138,7 @@ func (m *Meter) takeLocked(s Shard) {
 	}
 	for name, a := range s.TakeRuleActivity() {
 		if m.beyond[name.Spec] {
-			name = fsm.RuleName{}
+			name = judge.RuleName{}
 		}
 		m.rules.add(name, a)
 	}
@@ -153,8 +155,8 @@ type spec struct {
 	rules []string
 }
 
-func (s *spec) key(version uint64) fsm.SpecKey {
-	return fsm.SpecKey{Namespace: s.Namespace, Name: s.Name, Version: version}
+func (s *spec) key(version uint64) machine.SpecKey {
+	return machine.SpecKey{Namespace: s.Namespace, Name: s.Name, Version: version}
 }
 
 func (s *spec) unlisted(replicas []Replica) (steps uint64) {

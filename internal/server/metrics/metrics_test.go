@@ -13,7 +13,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/node/workflows"
@@ -45,16 +47,16 @@ func leadingNode() Node {
 				Notifications:    &typesv1.Notifications{Sending: true, Waiting: 2, WaitingSince: timestamppb.New(time.Unix(40, 0)), Delivered: 5, FailedAttempts: 3},
 			}
 		},
-		Models: func() []fsm.ModelStatus {
-			return []fsm.ModelStatus{
-				{Key: fsm.SpecKey{Namespace: "shop", Name: "order", Version: 1}, Deviations: 2},
-				{Key: fsm.SpecKey{Namespace: "shop", Name: "order", Version: 2}, Deviations: 1},
+		Models: func() []catalog.ModelStatus {
+			return []catalog.ModelStatus{
+				{Key: machine.SpecKey{Namespace: "shop", Name: "order", Version: 1}, Deviations: 2},
+				{Key: machine.SpecKey{Namespace: "shop", Name: "order", Version: 2}, Deviations: 1},
 			}
 		},
 		Workflows: func() workflows.Reading {
 			return workflows.Reading{{}: {}, {Namespace: "shop", Name: "order"}: {
-				Activity: fsm.Activity{OK: 1, New: 2, Unclear: 3, Forbidden: 4, Timeouts: 5, Held: 6, Lost: 7, WithdrawnTimeouts: 2, WithdrawnSteps: 3}, Unlisted: 8, LastStep: 9e9,
-				Rules: map[string]fsm.RuleActivity{"r": {Passed: 1, Broken: 2, Overdue: 3, Withdrawn: 4, Unchecked: 5}, "": {}},
+				Activity: judge.Activity{OK: 1, New: 2, Unclear: 3, Forbidden: 4, Timeouts: 5, Held: 6, Lost: 7, WithdrawnTimeouts: 2, WithdrawnSteps: 3}, Unlisted: 8, LastStep: 9e9,
+				Rules: map[string]judge.RuleActivity{"r": {Passed: 1, Broken: 2, Overdue: 3, Withdrawn: 4, Unchecked: 5}, "": {}},
 			}}
 		},
 		Certificates: func() map[string]time.Time { return map[string]time.Time{"nodes": time.Unix(1800000000, 0)} },

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/node/workflows"
@@ -26,7 +26,7 @@ type Node struct {
 	// Status returns the state of this node, and nil before the node has found its cluster.
 	Status func() *peerv1.StatusResponse
 	// Models returns the models whose deviations count.
-	Models func() []fsm.ModelStatus
+	Models func() []catalog.ModelStatus
 	// Lists returns the list of deviations of each namespace. It is called only on the leader of the catalog, and may be nil.
 	Lists func() map[string]*spexv1.ListDeviationsResponse
 	// Counts takes the place of Lists if it is set, and returns only the counts of each list.

@@ -12,9 +12,17 @@ import (
 )
 
 // DedupeWindow is the default of Settings.RequestWindow: how long a shard remembers the request ids of an
-// identifier, and keeps a tombstone, by the time of its log entries. MinRemembered and MaxRemembered of package requests
-// are exceptions.
+// identifier, and keeps a tombstone, by the time of its log entries. MinRemembered and MaxRemembered are exceptions.
 const DedupeWindow = 24 * time.Hour
+
+const (
+	// MinRemembered is the number of request ids of an identifier that are remembered however old they are.
+	MinRemembered = 64
+	// MaxRemembered is the most request ids that a shard remembers for one identifier. An id may carry the time at which it was made. The
+	// shard answers OUTCOME_UNKNOWN to an id that is no newer than a forgotten one, so a very late retry may fail, but is never applied
+	// twice. A forgotten id from a fast clock blocks only itself. A very late retry whose id carries no time counts as a new request.
+	MaxRemembered = 1024
+)
 
 // MaxSpecificationVersions bounds the versions of specifications in the catalog, over all namespaces.
 const MaxSpecificationVersions = 10_000

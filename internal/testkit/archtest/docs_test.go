@@ -11,9 +11,13 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/judge"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/ring"
 	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
@@ -27,14 +31,14 @@ var limits = map[string]int{
 	"spec.MaxMetaKeys":             spec.MaxMetaKeys,
 	"spec.MaxMetaBytes":            spec.MaxMetaBytes,
 	"spec.MaxRequestIDBytes":       spec.MaxRequestIDBytes,
-	"fsm.MinRemembered":            fsm.MinRemembered,
-	"fsm.MaxRemembered":            fsm.MaxRemembered,
+	"fsm.MinRemembered":            settings.MinRemembered,
+	"fsm.MaxRemembered":            settings.MaxRemembered,
 	"spec.MaxBatch":                spec.MaxBatch,
 	"api.MaxAfter":                 api.MaxAfter,
-	"fsm.MaxWatermarks":            fsm.MaxWatermarks,
+	"fsm.MaxWatermarks":            catalog.MaxWatermarks,
 	"fsm.MaxSourceMarks":           fsm.MaxSourceMarks,
 	"fsm.MaxHeldOfOne":             fsm.MaxHeldOfOne,
-	"fsm.MaxReplayed":              fsm.MaxReplayed,
+	"fsm.MaxReplayed":              judge.MaxReplayed,
 	"fsm.MaxHeld":                  fsm.MaxHeld,
 	"fsm.MaxHeldBytes":             fsm.MaxHeldBytes,
 	"spec.DefaultHistoryLimit":     spec.DefaultHistoryLimit,
@@ -50,9 +54,9 @@ var limits = map[string]int{
 	"spec.MaxTotalsBytes":          spec.MaxTotalsBytes,
 	"spec.MaxOnceKeys":             spec.MaxOnceKeys,
 	"spec.MaxLinks":                spec.MaxLinks,
-	"fsm.MaxSpecificationVersions": fsm.MaxSpecificationVersions,
-	"fsm.MaxDeviations":            fsm.MaxDeviations,
-	"fsm.MaxFrontierPlaces":        fsm.MaxFrontierPlaces,
+	"fsm.MaxSpecificationVersions": settings.MaxSpecificationVersions,
+	"fsm.MaxDeviations":            machine.MaxDeviations,
+	"fsm.MaxFrontierPlaces":        judge.MaxFrontierPlaces,
 	"transport.MaxWatches":         transport.MaxWatches,
 	"transport.MaxRequestBytes":    transport.MaxRequestBytes,
 	"httpapi.DefaultMaxBody":       httpapi.DefaultMaxBody,

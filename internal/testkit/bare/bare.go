@@ -10,6 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/states"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -37,13 +39,13 @@ func Form(clusterID string, shards int, level uint32) (*statev1.Command, error) 
 
 // Cluster is the backup.Cluster of state machines. It calls its functions one at a time.
 type Cluster struct {
-	Catalog *fsm.Catalog
+	Catalog *catalog.Catalog
 	Shards  int
 	Now     time.Time
 	// Leader returns the machine of a shard. Their ids begin at 1.
 	Leader func(shard uint32) *fsm.Shard
 	// Propose has all replicas of a shard apply a command. Shard 0 is the catalog.
-	Propose func(shard uint32, cmd *statev1.Command) fsm.Result
+	Propose func(shard uint32, cmd *statev1.Command) machine.Result
 
 	mu sync.Mutex // a restore loads the shards at the same time
 }
@@ -99,7 +101,7 @@ func (c *Cluster) Restore(_ context.Context, req *spexv1.RestoreRequest) (*spexv
 		return nil, res.Err
 	}
 	resp := &spexv1.RestoreResponse{}
-	if done, ok := res.Value.(*fsm.CatalogResult); ok {
+	if done, ok := res.Value.(*catalog.Result); ok {
 		resp.Revision = done.Version
 	}
 	restore := c.Catalog.Restored()

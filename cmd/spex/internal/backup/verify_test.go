@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/backup"
+	"github.com/spexio/spex/internal/feature"
 )
 
 // laterState is the content of each file of a newer backup. This release cannot load it.
@@ -22,7 +22,7 @@ const laterState = "a state of a later release"
 
 // newerBackups has the ways in which a backup can need a later release, as the first fields of its manifest.
 var newerBackups = map[string]string{
-	"feature level": fmt.Sprintf(`"format": 2, %s, "feature_level": %d`, manifestHead, fsm.FeatureLevel+1),
+	"feature level": fmt.Sprintf(`"format": 2, %s, "feature_level": %d`, manifestHead, feature.Newest+1),
 	"format":        fmt.Sprintf(`"format": 99, %s, "feature_level": 1`, manifestHead),
 	"field":         fmt.Sprintf(`"format": 2, %s, "feature_level": 1, "compression": "later"`, manifestHead),
 }

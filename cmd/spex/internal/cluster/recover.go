@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/cluster"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/shard/store"
 )
 
 // RecoverJSON is the document of recover: what it did, or would do.
@@ -90,7 +91,7 @@ The steps are in docs/runbook.md#a-shard-has-lost-its-quorum.`,
 	return cmd
 }
 
-func recoverToJSON(id string, done bool, list []*cluster.Recovery) RecoverJSON {
+func recoverToJSON(id string, done bool, list []*store.Recovery) RecoverJSON {
 	out := RecoverJSON{NodeID: id, Done: done, Groups: []recoverGroupJSON{}}
 	for _, r := range list {
 		out.Groups = append(out.Groups, recoverGroupJSON{ID: r.Group, Voters: r.Voters, LastTerm: r.LastTerm, LastIndex: r.LastIndex, SnapshotIndex: r.SnapshotIndex})

@@ -11,7 +11,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/backup"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/internal/testkit/bare"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -102,15 +105,15 @@ func must(t *testing.T, err error) {
 type site struct {
 	*testing.T
 	run     *Run
-	key     fsm.Key
+	key     machine.Key
 	cluster *bare.Cluster
 	shard   *fsm.Shard
 }
 
 func newSite(t *testing.T, def *typesv1.Specification, r *Run) *site {
-	s := &site{T: t, run: r, key: fsm.Key{Namespace: "default", ID: def.Name}}
+	s := &site{T: t, run: r, key: machine.Key{Namespace: "default", ID: def.Name}}
 	s.form("first", r.steps[0].at)
-	payload, _, err := fsm.NewPayload(&statev1.Introduction{Specification: def})
+	payload, _, err := machine.NewPayload(&statev1.Introduction{Specification: def})
 	must(t, err)
 	introduce := &statev1.IntroduceSpecification{Namespace: s.key.Namespace, Name: def.Name, Payload: payload}
 	s.do(0, &statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: introduce}})
@@ -126,14 +129,14 @@ func newSite(t *testing.T, def *typesv1.Specification, r *Run) *site {
 // form replaces the machines by empty ones.
 func (s *site) form(id string, now time.Time) {
 	s.shard = fsm.NewShard()
-	s.cluster = &bare.Cluster{Catalog: fsm.NewCatalog(), Shards: 1, Now: now, Propose: s.propose, Leader: func(uint32) *fsm.Shard { return s.shard }}
-	form, err := bare.Form(id, 1, fsm.FeatureLevel)
+	s.cluster = &bare.Cluster{Catalog: catalog.New(), Shards: 1, Now: now, Propose: s.propose, Leader: func(uint32) *fsm.Shard { return s.shard }}
+	form, err := bare.Form(id, 1, feature.Newest)
 	must(s.T, err)
 	s.do(0, form)
 }
 
-func (s *site) propose(shard uint32, cmd *statev1.Command) fsm.Result {
-	entry, err := proto.Marshal(&statev1.Entry{FeatureLevel: fsm.FeatureLevel, TimeUnixNano: s.cluster.Now.UnixNano(), Commands: []*statev1.Command{cmd}})
+func (s *site) propose(shard uint32, cmd *statev1.Command) machine.Result {
+	entry, err := proto.Marshal(&statev1.Entry{FeatureLevel: feature.Newest, TimeUnixNano: s.cluster.Now.UnixNano(), Commands: []*statev1.Command{cmd}})
 	must(s.T, err)
 	apply, applied := s.shard.Apply, s.shard.Applied()
 	if shard == 0 {

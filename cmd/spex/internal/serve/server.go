@@ -19,6 +19,7 @@ import (
 	"github.com/spexio/spex/internal/node/diskspace"
 	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/server/tracing"
+	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/webhook"
 	"github.com/spexio/spex/ring"
@@ -53,7 +54,7 @@ type serverOptions struct {
 	expect             int
 	shards             int
 	replicas           int
-	settings           server.Settings
+	settings           settings.Settings
 	timing             string
 	space              diskspace.Limits
 	memory             memoryOptions

@@ -13,7 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/storage/settings"
 )
 
 const maxSettingsBytes = 1 << 20
@@ -132,8 +132,8 @@ func settingsFromFile(cmd *cobra.Command, file string, given map[string]bool) er
 }
 
 // settingsFlags are the flags for the settings that a new cluster begins with.
-func settingsFlags(f *pflag.FlagSet, s *server.Settings) {
-	def := server.Settings{}.WithDefaults()
+func settingsFlags(f *pflag.FlagSet, s *settings.Settings) {
+	def := settings.Settings{}.WithDefaults()
 	f.Uint64Var(&s.ReportRetention, "report-retention", def.ReportRetention,
 		"`number` of reports of each class that a shard of a new cluster keeps for watches")
 	cli.DurationVar(f, &s.RequestWindow, "request-window", def.RequestWindow,

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/tape"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -25,7 +25,7 @@ func TestMake(t *testing.T) {
 	if err != nil || len(journals) == 0 {
 		t.Fatalf("no journals: %v", err)
 	}
-	r := tape.Recording{Release: os.Getenv("SPEX_TAPE_RELEASE"), Level: fsm.FeatureLevel}
+	r := tape.Recording{Release: os.Getenv("SPEX_TAPE_RELEASE"), Level: feature.Newest}
 	kinds := new(statev1.Command).ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()
 	for i := range kinds.Len() {
 		r.Kinds = append(r.Kinds, string(kinds.Get(i).Name()))

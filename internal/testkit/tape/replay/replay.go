@@ -9,13 +9,16 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/testkit/tape"
+	"github.com/spexio/spex/internal/wire/refusal"
 )
 
 // Machine is a shard or a catalog.
 type Machine interface {
 	Restore(io.Reader) error
-	Apply(index uint64, data []byte) ([]fsm.Result, error)
+	Apply(index uint64, data []byte) ([]machine.Result, error)
 	StateHash() (uint64, [sha256.Size]byte, error)
 }
 
@@ -23,7 +26,7 @@ type Machine interface {
 func Start(t tape.Tape) (Machine, error) {
 	var m Machine = fsm.NewShard()
 	if t.Catalog {
-		m = fsm.NewCatalog()
+		m = catalog.New()
 	}
 	return m, m.Restore(bytes.NewReader(t.Start))
 }
@@ -50,9 +53,9 @@ func Apply(m Machine, e tape.Entry) (outcome string, err error) {
 
 // outcomeOf returns what callers act on. It leaves out messages and details, which a release may improve without a feature level.
 // Recordings have this text, so a change of it needs all of them to be made again.
-func outcomeOf(res fsm.Result) string {
+func outcomeOf(res machine.Result) string {
 	if res.Err != nil {
-		return fsm.ReasonOf(res.Err).String()
+		return refusal.ReasonOf(res.Err).String()
 	}
 	if step, ok := res.Value.(*fsm.StepResult); ok {
 		return fmt.Sprintf("%s %s conformance=%s rejected=%t duplicate=%t", step.Effect, step.Verdict, step.Conformance, step.Rejected, step.Duplicate)

@@ -1,4 +1,4 @@
-package callers
+package catalog
 
 import (
 	"time"
@@ -13,8 +13,8 @@ import (
 // MaxTokens bounds the tokens of a cluster.
 const MaxTokens = 10_000
 
-// Holders are the holders of tokens and certificates, by their ids. The lock of the machine guards them.
-type Holders struct{ tree sorted.Tree[*holder] }
+// tokenHolders are the holders of tokens and certificates, by their ids. The lock of the machine guards them.
+type tokenHolders struct{ tree sorted.Tree[*holder] }
 
 // holder is a stored token with what follows from it. It is immutable.
 type holder struct {
@@ -22,10 +22,10 @@ type holder struct {
 	view  auth.Holder
 }
 
-// NewHolders returns an empty set.
-func NewHolders() Holders {
+// newTokenHolders returns an empty set.
+func newTokenHolders() tokenHolders {
 	less := func(a, b *holder) bool { return a.token.GetId() < b.token.GetId() }
-	return Holders{sorted.New(less)}
+	return tokenHolders{sorted.New(less)}
 }
 
 func newHolder(t *statev1.Token) *holder {
@@ -42,12 +42,12 @@ func newHolder(t *statev1.Token) *holder {
 	return &holder{token: t, view: view}
 }
 
-func (h Holders) find(id string) (*holder, bool) {
+func (h tokenHolders) find(id string) (*holder, bool) {
 	return h.tree.Get(&holder{token: &statev1.Token{Id: id}})
 }
 
 // Get returns the holder with an id.
-func (h Holders) Get(id string) (auth.Holder, bool) {
+func (h tokenHolders) Get(id string) (auth.Holder, bool) {
 	found, ok := h.find(id)
 	if !ok {
 		return auth.Holder{}, false
@@ -56,7 +56,7 @@ func (h Holders) Get(id string) (auth.Holder, bool) {
 }
 
 // All returns all holders, by id.
-func (h Holders) All() (list []auth.Holder) {
+func (h tokenHolders) All() (list []auth.Holder) {
 	h.tree.Scan(func(one *holder) bool {
 		list = append(list, one.view)
 		return true
@@ -65,7 +65,7 @@ func (h Holders) All() (list []auth.Holder) {
 }
 
 // Tokens returns the stored form of all holders, by id.
-func (h Holders) Tokens() (list []*statev1.Token) {
+func (h tokenHolders) Tokens() (list []*statev1.Token) {
 	h.tree.Scan(func(one *holder) bool {
 		list = append(list, one.token)
 		return true
@@ -74,40 +74,40 @@ func (h Holders) Tokens() (list []*statev1.Token) {
 }
 
 // Set stores a token, in place of another one with its id.
-func (h Holders) Set(t *statev1.Token) { h.tree.Set(newHolder(t)) }
+func (h tokenHolders) Set(t *statev1.Token) { h.tree.Set(newHolder(t)) }
 
-// Conflict states how a new token relates to the one that has its id.
-type Conflict int
+// holderConflict states how a new token relates to the one that has its id.
+type holderConflict int
 
 const (
-	// None means that no token has the id, or that the id is that of a certificate, whose grants may change.
-	None Conflict = iota
-	// Same means that the token is stored already.
-	Same
-	// Other means that another token has the id.
-	Other
+	// noConflict means that no token has the id, or that the id is that of a certificate, whose grants may change.
+	noConflict holderConflict = iota
+	// sameHolder means that the token is stored already.
+	sameHolder
+	// otherHolder means that another token has the id.
+	otherHolder
 )
 
 // Compare compares a new token with the stored ones. The time and the author of a token do not count.
-func (h Holders) Compare(t *statev1.Token) Conflict {
+func (h tokenHolders) Compare(t *statev1.Token) holderConflict {
 	old, exists := h.find(t.GetId())
 	if !exists {
-		return None
+		return noConflict
 	}
 	same := proto.CloneOf(t)
 	same.CreatedAt, same.CreatedBy = old.token.GetCreatedAt(), old.token.GetCreatedBy()
 	switch {
 	case proto.Equal(same, old.token):
-		return Same
+		return sameHolder
 	case len(t.GetHash()) > 0:
-		return Other
+		return otherHolder
 	}
-	return None
+	return noConflict
 }
 
 // Full reports whether there is no room for a token with a new id. Before that it removes the tokens that have
 // expired by the time now.
-func (h Holders) Full(id string, now int64) bool {
+func (h tokenHolders) Full(id string, now int64) bool {
 	if _, exists := h.find(id); exists || h.tree.Len() < MaxTokens {
 		return false
 	}
@@ -120,7 +120,7 @@ func (h Holders) Full(id string, now int64) bool {
 }
 
 // Delete removes a holder, and reports whether it existed.
-func (h Holders) Delete(id string) bool {
+func (h tokenHolders) Delete(id string) bool {
 	_, existed := h.tree.Delete(&holder{token: &statev1.Token{Id: id}})
 	return existed
 }

@@ -1,4 +1,4 @@
-package decode
+package machine
 
 import (
 	"unicode/utf8"
@@ -8,17 +8,17 @@ import (
 
 // Tags of fields in the encoding: number and wire type.
 const (
-	// Bytes1, Bytes2 and Bytes3 are the tags of the first fields of a message if they are strings, bytes or messages.
-	Bytes1 = 1<<3 | uint64(protowire.BytesType)
-	Bytes2 = 2<<3 | uint64(protowire.BytesType)
-	Bytes3 = 3<<3 | uint64(protowire.BytesType)
-	// Number is the wire type of numbers. The tag of the field n is n<<3 | Number.
-	Number = uint64(protowire.VarintType)
+	// wireBytes1, Bytes2 and Bytes3 are the tags of the first fields of a message if they are strings, bytes or messages.
+	wireBytes1 = 1<<3 | uint64(protowire.BytesType)
+	wireBytes2 = 2<<3 | uint64(protowire.BytesType)
+	wireBytes3 = 3<<3 | uint64(protowire.BytesType)
+	// wireNumber is the wire type of numbers. The tag of the field n is n<<3 | Number.
+	wireNumber = uint64(protowire.VarintType)
 )
 
-// Fields iterates over the fields of a message. The fields must be in the order of their numbers, and only the
+// wireFields iterates over the fields of a message. The fields must be in the order of their numbers, and only the
 // field whose tag is in Repeated may occur more than once. At anything else, Next stops and sets Bad.
-type Fields struct {
+type wireFields struct {
 	// Data has the bytes after the current field.
 	Data     []byte
 	Repeated uint64
@@ -31,7 +31,7 @@ type Fields struct {
 }
 
 // Next reads the next field. It returns false at the end, and when it sets Bad.
-func (f *Fields) Next() bool {
+func (f *wireFields) Next() bool {
 	if len(f.Data) == 0 || f.Bad {
 		return false
 	}
@@ -60,5 +60,5 @@ func (f *Fields) Next() bool {
 	return true
 }
 
-// Text returns the bytes as a string, and whether they are valid in a message.
-func Text(raw []byte) (string, bool) { return string(raw), utf8.Valid(raw) }
+// wireText returns the bytes as a string, and whether they are valid in a message.
+func wireText(raw []byte) (string, bool) { return string(raw), utf8.Valid(raw) }

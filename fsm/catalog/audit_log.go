@@ -1,4 +1,4 @@
-package callers
+package catalog
 
 import (
 	"fmt"
@@ -16,8 +16,8 @@ import (
 // MaxChanges is how many changes the catalog keeps a record of.
 const MaxChanges = 10_000
 
-// MaxDetail bounds the text of a record.
-const MaxDetail = 512
+// maxChangeDetail bounds the text of a record.
+const maxChangeDetail = 512
 
 // Change records who changed something in the catalog. The record outlives what it is about. Its texts are
 // part of the state: another text needs a new feature level.
@@ -35,19 +35,19 @@ func (c Change) Proto() *statev1.Change {
 	}
 }
 
-// ChangeOf is the inverse of Proto.
-func ChangeOf(c *statev1.Change) Change {
+// changeOf is the inverse of Proto.
+func changeOf(c *statev1.Change) Change {
 	return Change{
 		Time: time.Unix(0, c.GetTime()), Principal: c.GetPrincipal(), Address: c.GetAddress(), Action: c.GetAction(),
 		Namespace: c.GetNamespace(), Subject: c.GetSubject(), Detail: c.GetDetail(),
 	}
 }
 
-// Log has the newest changes, the oldest first. A copy of it does not change.
-type Log struct{ list chunks.List[Change] }
+// auditLog has the newest changes, the oldest first. A copy of it does not change.
+type auditLog struct{ list chunks.List[Change] }
 
 // Add appends a change, and drops the oldest one if there are more than MaxChanges.
-func (l *Log) Add(c Change) {
+func (l *auditLog) Add(c Change) {
 	if l.list.Len() >= MaxChanges {
 		l.list.DropFirst()
 	}
@@ -56,7 +56,7 @@ func (l *Log) Add(c Change) {
 
 // Newest lists the newest changes, newest first, for which wanted returns true. more is set if there are
 // others.
-func (l *Log) Newest(limit int, wanted func(*Change) bool) (list []Change, more bool) {
+func (l *auditLog) Newest(limit int, wanted func(*Change) bool) (list []Change, more bool) {
 	for _, change := range l.list.Backward() {
 		if !wanted(change) {
 			continue
@@ -70,7 +70,7 @@ func (l *Log) Newest(limit int, wanted func(*Change) bool) (list []Change, more 
 }
 
 // Each calls f for all changes, the oldest first, until f returns an error.
-func (l *Log) Each(f func(Change) error) error {
+func (l *auditLog) Each(f func(Change) error) error {
 	for i := range l.list.Len() {
 		if err := f(*l.list.At(i)); err != nil {
 			return err
@@ -80,7 +80,7 @@ func (l *Log) Each(f func(Change) error) error {
 }
 
 // RewriteReasons replaces the reasons that people gave for their reviews in a namespace.
-func (l *Log) RewriteReasons(namespace string, rewrite func(string) string) {
+func (l *auditLog) RewriteReasons(namespace string, rewrite func(string) string) {
 	for i := range l.list.Len() {
 		c := *l.list.At(i)
 		head, reason, ok := strings.Cut(c.Detail, ": ")
@@ -94,24 +94,24 @@ func (l *Log) RewriteReasons(namespace string, rewrite func(string) string) {
 	}
 }
 
-// Done is the effect of a command, as far as its record needs it.
-type Done struct {
+// changeDone is the effect of a command, as far as its record needs it.
+type changeDone struct {
 	Version        uint64
 	Added, Removed int
 	// NodeName is the name of the node that the command is about.
 	NodeName string
 }
 
-// Describe returns the record of a command that changed the catalog, without its time. It returns false for a
+// describeChange returns the record of a command that changed the catalog, without its time. It returns false for a
 // command that is not recorded, such as one that a node sent by itself.
-func Describe(cmd *statev1.Command, done Done) (Change, bool) {
+func describeChange(cmd *statev1.Command, done changeDone) (Change, bool) {
 	who := cmd.GetPrincipal()
 	c := Change{Principal: who, Address: cmd.GetAddress()}
 	if who == "" || strings.HasPrefix(who, "node/") || strings.HasPrefix(who, "spex/") || !c.describe(cmd, done) {
 		return Change{}, false
 	}
-	if len(c.Detail) > MaxDetail {
-		end := MaxDetail
+	if len(c.Detail) > maxChangeDetail {
+		end := maxChangeDetail
 		for !utf8.RuneStart(c.Detail[end]) {
 			end--
 		}
@@ -120,7 +120,7 @@ func Describe(cmd *statev1.Command, done Done) (Change, bool) {
 	return c, true
 }
 
-func (c *Change) describe(cmd *statev1.Command, done Done) bool {
+func (c *Change) describe(cmd *statev1.Command, done changeDone) bool {
 	about := func(action, namespace, subject, detail string, args ...any) bool {
 		c.Action, c.Namespace, c.Subject, c.Detail = action, namespace, subject, fmt.Sprintf(detail, args...)
 		return true

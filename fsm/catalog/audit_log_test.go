@@ -1,4 +1,4 @@
-package callers
+package catalog
 
 import (
 	"testing"
@@ -16,7 +16,7 @@ func TestUpgradesAndAutoSplitAreRecorded(t *testing.T) {
 		"settings changed: auto_split=true": {Kind: &statev1.Command_ChangeSettings{ChangeSettings: &statev1.ChangeSettings{AutoSplit: new(true)}}},
 	} {
 		cmd.Principal = "admin"
-		if c, _ := Describe(cmd, Done{}); c.Action+": "+c.Detail != want {
+		if c, _ := describeChange(cmd, changeDone{}); c.Action+": "+c.Detail != want {
 			t.Errorf("got %+v, want %q", c, want)
 		}
 	}

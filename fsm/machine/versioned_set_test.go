@@ -1,4 +1,4 @@
-package versioned
+package machine
 
 import (
 	"slices"
@@ -13,7 +13,7 @@ import (
 func TestThrough(t *testing.T) {
 	names := rapid.SampledFrom([]string{"", "a", "b", "c"})
 	rapid.Check(t, func(rt *rapid.T) {
-		s, has := NewSet(), map[model.Transition]bool{}
+		s, has := NewVersionedSet(), map[model.Transition]bool{}
 		var at [][]model.Transition // by version
 		forgotten := 0
 		for version := range rapid.IntRange(1, 20).Draw(rt, "versions") {
@@ -46,7 +46,7 @@ func TestThrough(t *testing.T) {
 				forgotten = version
 				s.Forget(uint64(version))
 			}
-			for _, set := range []Set{s, s.Clone()} {
+			for _, set := range []VersionedSet{s, s.Clone()} {
 				for v := forgotten; v <= version; v++ {
 					if got := set.Through(uint64(v)); !slices.Equal(got, at[v]) {
 						rt.Fatalf("version %d at %d: got %v, want %v", v, version, got, at[v])

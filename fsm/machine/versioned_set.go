@@ -1,6 +1,4 @@
-// Package versioned has sets of transitions that also know what they had at older versions: a step is judged by the
-// versions that were in force at its place in the log.
-package versioned
+package machine
 
 import (
 	"cmp"
@@ -13,9 +11,12 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Element is a transition and the version of the set that first had it (in the learned set: the id of its
+// This file has sets of transitions that also know what they had at older versions: a step is judged by the
+// versions that were in force at its place in the log.
+
+// VersionedTransition is a transition and the version of the set that first had it (in the learned set: the id of its
 // outbox item). It is immutable, and histories point at its Transition so that equal steps share their strings.
-type Element struct {
+type VersionedTransition struct {
 	model.Transition
 	version uint64
 	// removed is the first version without the transition, 0 while the set has the transition.
@@ -23,55 +24,55 @@ type Element struct {
 }
 
 // Version returns the version of the set that first had the transition.
-func (v *Element) Version() uint64 { return v.version }
+func (v *VersionedTransition) Version() uint64 { return v.version }
 
 // Proto returns the message for commands and snapshots.
-func (v *Element) Proto() *statev1.VersionedTransition {
+func (v *VersionedTransition) Proto() *statev1.VersionedTransition {
 	t := &typesv1.Transition{From: v.From, Action: v.Action, To: v.To}
 	return &statev1.VersionedTransition{Transition: t, Version: v.version, RemovedVersion: v.removed}
 }
 
-// Set is an ordered, copy-on-write set of transitions. It can also return the elements that it had at an older version,
+// VersionedSet is an ordered, copy-on-write set of transitions. It can also return the elements that it had at an older version,
 // including those that were removed later. One version must not both add and remove the same transition.
-type Set struct {
-	tree sorted.Tree[*Element]
+type VersionedSet struct {
+	tree sorted.Tree[*VersionedTransition]
 	// gone has removed elements that older versions still need.
-	gone sorted.Tree[*Element]
+	gone sorted.Tree[*VersionedTransition]
 	// byTransition finds the elements of tree, and targets counts the transitions into each state. A clone has
 	// neither and searches the tree instead: clones are made to be written into snapshots.
-	byTransition map[model.Transition]*Element
+	byTransition map[model.Transition]*VersionedTransition
 	targets      map[string]int
 }
 
-// NewSet returns an empty set. The caller must guard it with a lock.
-func NewSet() Set {
-	return Set{
-		tree: sorted.New(func(a, b *Element) bool { return model.Compare(a.Transition, b.Transition) < 0 }),
-		gone: sorted.New(func(a, b *Element) bool {
+// NewVersionedSet returns an empty set. The caller must guard it with a lock.
+func NewVersionedSet() VersionedSet {
+	return VersionedSet{
+		tree: sorted.New(func(a, b *VersionedTransition) bool { return model.Compare(a.Transition, b.Transition) < 0 }),
+		gone: sorted.New(func(a, b *VersionedTransition) bool {
 			return cmp.Or(model.Compare(a.Transition, b.Transition), cmp.Compare(a.removed, b.removed)) < 0
 		}),
-		byTransition: map[model.Transition]*Element{},
+		byTransition: map[model.Transition]*VersionedTransition{},
 		targets:      map[string]int{},
 	}
 }
 
 // Get returns the element with the transition.
-func (s Set) Get(t model.Transition) (*Element, bool) {
+func (s VersionedSet) Get(t model.Transition) (*VersionedTransition, bool) {
 	if s.byTransition == nil {
-		return s.tree.Get(&Element{Transition: t})
+		return s.tree.Get(&VersionedTransition{Transition: t})
 	}
 	v, ok := s.byTransition[t]
 	return v, ok
 }
 
 // Has reports whether the set has the transition.
-func (s Set) Has(t model.Transition) bool {
+func (s VersionedSet) Has(t model.Transition) bool {
 	_, ok := s.Get(t)
 	return ok
 }
 
 // Find returns the transition with these names, nil if the set does not have it. A clone finds nothing.
-func (s Set) Find(from, action, to []byte) *model.Transition {
+func (s VersionedSet) Find(from, action, to []byte) *model.Transition {
 	// The compiler does not allocate the strings of this expression.
 	if v, ok := s.byTransition[model.Transition{From: string(from), Action: string(action), To: string(to)}]; ok {
 		return &v.Transition
@@ -80,11 +81,11 @@ func (s Set) Find(from, action, to []byte) *model.Transition {
 }
 
 // Add adds t at the given version, and reports whether the set did not have it.
-func (s Set) Add(t model.Transition, version uint64) bool {
+func (s VersionedSet) Add(t model.Transition, version uint64) bool {
 	if _, ok := s.Get(t); ok {
 		return false
 	}
-	v := &Element{Transition: t, version: version}
+	v := &VersionedTransition{Transition: t, version: version}
 	s.tree.Set(v)
 	if s.targets != nil {
 		s.byTransition[t] = v
@@ -94,8 +95,8 @@ func (s Set) Add(t model.Transition, version uint64) bool {
 }
 
 // Remove removes t for all versions.
-func (s Set) Remove(t model.Transition) {
-	if _, ok := s.tree.Delete(&Element{Transition: t}); !ok || s.targets == nil {
+func (s VersionedSet) Remove(t model.Transition) {
+	if _, ok := s.tree.Delete(&VersionedTransition{Transition: t}); !ok || s.targets == nil {
 		return
 	}
 	delete(s.byTransition, t)
@@ -105,7 +106,7 @@ func (s Set) Remove(t model.Transition) {
 }
 
 // RemoveFunc removes the elements for whose versions drop returns true.
-func (s Set) RemoveFunc(drop func(version uint64) bool) {
+func (s VersionedSet) RemoveFunc(drop func(version uint64) bool) {
 	for _, v := range s.tree.Items() {
 		if drop(v.version) {
 			s.Remove(v.Transition)
@@ -114,23 +115,23 @@ func (s Set) RemoveFunc(drop func(version uint64) bool) {
 }
 
 // IsZero reports whether s is the zero value, which is no usable set.
-func (s Set) IsZero() bool { return s.tree == nil }
+func (s VersionedSet) IsZero() bool { return s.tree == nil }
 
 // Len returns the number of elements, without the removed ones.
-func (s Set) Len() int { return s.tree.Len() }
+func (s VersionedSet) Len() int { return s.tree.Len() }
 
 // Clone returns a copy for a snapshot, which later changes of s leave as it is.
-func (s Set) Clone() Set {
-	return Set{tree: s.tree.Copy(), gone: s.gone.Copy()}
+func (s VersionedSet) Clone() VersionedSet {
+	return VersionedSet{tree: s.tree.Copy(), gone: s.gone.Copy()}
 }
 
 // Leaves reports whether a transition begins in the state, also one that leads back to it.
-func (s Set) Leaves(state string) bool {
+func (s VersionedSet) Leaves(state string) bool {
 	return s.LeavesBut(state, func(model.Transition) bool { return false })
 }
 
 // LeavesBut is Leaves without the transitions for which skip returns true.
-func (s Set) LeavesBut(state string, skip func(model.Transition) bool) bool {
+func (s VersionedSet) LeavesBut(state string, skip func(model.Transition) bool) bool {
 	for v, ok := s.first(state, ""); ok && v.From == state; v, ok = s.tree.After(v) {
 		if !skip(v.Transition) {
 			return true
@@ -140,18 +141,18 @@ func (s Set) LeavesBut(state string, skip func(model.Transition) bool) bool {
 }
 
 // first returns the first element that is not before the transitions of a state with an action.
-func (s Set) first(state, action string) (*Element, bool) {
-	return s.tree.From(&Element{Transition: model.Transition{From: state, Action: action}})
+func (s VersionedSet) first(state, action string) (*VersionedTransition, bool) {
+	return s.tree.From(&VersionedTransition{Transition: model.Transition{From: state, Action: action}})
 }
 
 // LeavesBy reports whether a transition with the action begins in the state.
-func (s Set) LeavesBy(state, action string) bool {
+func (s VersionedSet) LeavesBy(state, action string) bool {
 	v, ok := s.first(state, action)
 	return ok && v.From == state && v.Action == action
 }
 
 // Targets lists the states to which an action leads from a state, in order.
-func (s Set) Targets(state, action string) (to []string) {
+func (s VersionedSet) Targets(state, action string) (to []string) {
 	for v, ok := s.first(state, action); ok && v.From == state && v.Action == action; v, ok = s.tree.After(v) {
 		to = append(to, v.To)
 	}
@@ -159,8 +160,8 @@ func (s Set) Targets(state, action string) (to []string) {
 }
 
 // Actions lists the actions that lead from one state to another, in order.
-func (s Set) Actions(from, to string) (actions []string) {
-	s.tree.Ascend(&Element{Transition: model.Transition{From: from}}, func(v *Element) bool {
+func (s VersionedSet) Actions(from, to string) (actions []string) {
+	s.tree.Ascend(&VersionedTransition{Transition: model.Transition{From: from}}, func(v *VersionedTransition) bool {
 		if v.From == from && v.To == to {
 			actions = append(actions, v.Action)
 		}
@@ -170,12 +171,12 @@ func (s Set) Actions(from, to string) (actions []string) {
 }
 
 // Reaches reports whether a transition leads to the state.
-func (s Set) Reaches(state string) bool {
+func (s VersionedSet) Reaches(state string) bool {
 	if s.targets != nil {
 		return s.targets[state] > 0
 	}
 	found := false
-	s.tree.Scan(func(v *Element) bool {
+	s.tree.Scan(func(v *VersionedTransition) bool {
 		found = v.To == state
 		return !found
 	})
@@ -183,16 +184,16 @@ func (s Set) Reaches(state string) bool {
 }
 
 // Through lists the elements that the set had at a version, in order.
-func (s Set) Through(version uint64) []model.Transition {
+func (s VersionedSet) Through(version uint64) []model.Transition {
 	var list []model.Transition
-	s.tree.Scan(func(v *Element) bool {
+	s.tree.Scan(func(v *VersionedTransition) bool {
 		if v.version <= version {
 			list = append(list, v.Transition)
 		}
 		return true
 	})
 	now := len(list)
-	s.gone.Scan(func(v *Element) bool {
+	s.gone.Scan(func(v *VersionedTransition) bool {
 		if v.version <= version && version < v.removed {
 			list = append(list, v.Transition)
 		}
@@ -206,9 +207,9 @@ func (s Set) Through(version uint64) []model.Transition {
 
 // Between lists, as messages, the elements whose version is greater than the parameter above, and not greater than
 // through.
-func (s Set) Between(above, through uint64) []*statev1.VersionedTransition {
+func (s VersionedSet) Between(above, through uint64) []*statev1.VersionedTransition {
 	var list []*statev1.VersionedTransition
-	s.tree.Scan(func(v *Element) bool {
+	s.tree.Scan(func(v *VersionedTransition) bool {
 		if v.version > above && v.version <= through {
 			list = append(list, v.Proto())
 		}
@@ -219,19 +220,19 @@ func (s Set) Between(above, through uint64) []*statev1.VersionedTransition {
 
 // Retire removes t, and reports whether the set had it. The given version is the first one without t; older versions
 // keep t.
-func (s Set) Retire(t model.Transition, version uint64) bool {
+func (s VersionedSet) Retire(t model.Transition, version uint64) bool {
 	v, ok := s.Get(t)
 	if !ok {
 		return false
 	}
 	s.Remove(t)
-	s.gone.Set(&Element{Transition: t, version: v.version, removed: version})
+	s.gone.Set(&VersionedTransition{Transition: t, version: v.version, removed: version})
 	return true
 }
 
 // Forget drops the elements that were removed at the given version or earlier. Only versions before the given one
 // need them.
-func (s Set) Forget(version uint64) {
+func (s VersionedSet) Forget(version uint64) {
 	for _, v := range s.gone.Items() {
 		if v.removed <= version {
 			s.gone.Delete(v)
@@ -240,18 +241,18 @@ func (s Set) Forget(version uint64) {
 }
 
 // HasRetired reports whether the set keeps removed elements for older versions.
-func (s Set) HasRetired() bool { return s.gone.Len() > 0 }
+func (s VersionedSet) HasRetired() bool { return s.gone.Len() > 0 }
 
 // RestoreRetired adds an element that the set had at the given version, and no longer has since the version removed.
-func (s Set) RestoreRetired(t model.Transition, version, removed uint64) {
-	s.gone.Set(&Element{Transition: t, version: version, removed: removed})
+func (s VersionedSet) RestoreRetired(t model.Transition, version, removed uint64) {
+	s.gone.Set(&VersionedTransition{Transition: t, version: version, removed: removed})
 }
 
 // All iterates over the elements in order, then over the removed elements that the set keeps for older versions.
-func (s Set) All() iter.Seq[*Element] {
-	return func(yield func(*Element) bool) {
+func (s VersionedSet) All() iter.Seq[*VersionedTransition] {
+	return func(yield func(*VersionedTransition) bool) {
 		more := true
-		s.tree.Scan(func(v *Element) bool {
+		s.tree.Scan(func(v *VersionedTransition) bool {
 			more = yield(v)
 			return more
 		})

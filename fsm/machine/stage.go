@@ -1,6 +1,4 @@
-// Package stage collects the chunks of payloads that are too large for one log entry, and checks payloads before a
-// machine uses them.
-package stage
+package machine
 
 import (
 	"bytes"
@@ -14,11 +12,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm/internal/unknown"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// This file collects the chunks of payloads that are too large for one log entry, and checks payloads before a
+// machine uses them.
 
 const (
 	// MaxUploadBytes bounds one payload that is sent in chunks. The largest is a specification of 10,000
@@ -140,7 +140,7 @@ func (s *Stage) CheckPayloads(cmds []*statev1.Command, now int64) error {
 		if m == nil || trial.Load(p, m) != nil {
 			continue
 		}
-		if what := unknown.In(m.ProtoReflect()); what != "" {
+		if what := unknownIn(m.ProtoReflect()); what != "" {
 			return fmt.Errorf("the payload of command %d (%T) has %s that this build does not know: upgrade the node", i, cmd.GetKind(), what)
 		}
 	}
@@ -252,12 +252,12 @@ func NewPayload(m proto.Message) (*statev1.Payload, []*statev1.StageChunk, error
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode payload: %w", err)
 	}
-	if unknown.In(m.ProtoReflect()) != "" {
+	if unknownIn(m.ProtoReflect()) != "" {
 		known := m.ProtoReflect().New().Interface()
 		if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(data, known); err != nil {
 			return nil, nil, fmt.Errorf("encode payload: %w", err)
 		}
-		if what := unknown.In(known.ProtoReflect()); what != "" {
+		if what := unknownIn(known.ProtoReflect()); what != "" {
 			return nil, nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the payload has %s that this build does not know", what)
 		}
 		if data, err = (proto.MarshalOptions{Deterministic: true}).Marshal(known); err != nil {

@@ -1,6 +1,4 @@
-// Package unknown finds what this build does not know in the messages of a log, so that
-// a replica refuses an entry that it would apply only in part.
-package unknown
+package machine
 
 import (
 	"cmp"
@@ -12,6 +10,9 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// This file finds what this build does not know in the messages of a log, so that
+// a replica refuses an entry that it would apply only in part.
 
 // shape lists the parts of a message in which something unknown can hide, so that the function In
 // need not visit every string of every command.
@@ -73,14 +74,14 @@ func inRules(m protoreflect.ProtoMessage) string {
 	return ""
 }
 
-// In looks for fields, values of enumerations and operators of rules that this build does not know, at any
+// unknownIn looks for fields, values of enumerations and operators of rules that this build does not know, at any
 // depth. It returns a description of the first one, or "". The message must be an entry, a
 // payload, or part of one.
 //
 // Every new field or value must come with a new feature level. The function In is the safety net
 // for a field or value without one: a replica that ignored a part of a command would diverge from a
 // replica that applied the whole command.
-func In(m protoreflect.Message) string {
+func unknownIn(m protoreflect.Message) string {
 	if len(m.GetUnknown()) > 0 {
 		return "fields of " + string(m.Descriptor().Name())
 	}
@@ -95,7 +96,7 @@ func In(m protoreflect.Message) string {
 	}
 	for _, o := range s.oneofs {
 		if f := m.WhichOneof(o); f != nil && f.Message() != nil {
-			if what := In(m.Get(f).Message()); what != "" {
+			if what := unknownIn(m.Get(f).Message()); what != "" {
 				return what
 			}
 		}
@@ -105,14 +106,14 @@ func In(m protoreflect.Message) string {
 			continue
 		}
 		if !f.IsList() {
-			if what := In(m.Get(f).Message()); what != "" {
+			if what := unknownIn(m.Get(f).Message()); what != "" {
 				return what
 			}
 			continue
 		}
 		list := m.Get(f).List()
 		for i := range list.Len() {
-			if what := In(list.Get(i).Message()); what != "" {
+			if what := unknownIn(list.Get(i).Message()); what != "" {
 				return what
 			}
 		}
