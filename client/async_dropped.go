@@ -15,7 +15,7 @@ import (
 
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/wire/lost"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -93,7 +93,7 @@ func (d *droppedCalls) add(sc stepCall, counts bool) {
 	case len(d.calls) == maxDropped:
 		d.count++
 	default:
-		step := lost.Name(sc.step)
+		step := protocol.NameLostStep(sc.step)
 		step.Id, step.Action, step.RequestId = name.id, name.action, sc.request().GetRequestId()
 		d.calls[name] = &droppedCall{step: step, at: time.Now(), unchecked: sc.unchecked, counts: counts}
 	}

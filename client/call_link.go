@@ -16,7 +16,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/wire/deferral"
 	"github.com/spexio/spex/internal/wire/frames"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -84,7 +83,7 @@ func (l *callLink) run() {
 		work.Go(func() { l.watch(token) })
 		header, _ := stream.Header() // receive returns the error
 		l.strict.Store(len(header.Get(protocol.StrictHeader)) > 0)
-		l.defers.Store(len(header.Get(deferral.Header)) > 0)
+		l.defers.Store(len(header.Get(protocol.DeferralHeader)) > 0)
 		err = l.receive(stream)
 	}
 	l.fail(err)

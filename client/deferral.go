@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/wire/deferral"
+	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -22,7 +22,7 @@ const deferredShare = 4
 type chainDeferral struct {
 	// ctx is that of the call, which may be deferred until permit is revoked.
 	ctx    context.Context
-	permit deferral.Permit
+	permit protocol.DeferralPermit
 	// A response before sparesUntil would have come before the next call, had the call not been deferred.
 	sparesUntil time.Time
 }
@@ -56,7 +56,7 @@ func (q *asyncQueue) awaitCaughtUp(ctx context.Context, key instanceKey) {
 	}
 	select {
 	case <-caughtUp:
-	case <-time.After(deferral.Tick): // the queue has other trouble
+	case <-time.After(protocol.DeferralTick): // the queue has other trouble
 	case <-ctx.Done():
 	}
 }
@@ -93,11 +93,11 @@ func (q *asyncQueue) revokeAllLocked() {
 
 // permitOf returns the permit under which a flight is deferred, or nil. limit is that of callLink.start.
 func (l *callLink) permitOf(f *flight, limit time.Duration) context.Context {
-	hasTime := limit <= 0 || limit >= deferral.ShortestTimeout
+	hasTime := limit <= 0 || limit >= protocol.ShortestDeferralTimeout
 	if !hasTime || !l.defers.Load() {
 		return nil
 	}
-	return deferral.Use(f.ctx)
+	return protocol.UseDeferralPermit(f.ctx)
 }
 
 // flush has the steps of a call stored at once, if it still waits.

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/wire/fields"
 	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -20,12 +19,12 @@ import (
 func (c stepCall) fit() (dropped []string) {
 	if r := c.init; r != nil {
 		r.RequestId = usableRequestID(r.RequestId)
-		r.Meta, dropped = fields.FitMeta(r.Meta)
+		r.Meta, dropped = protocol.FitMeta(r.Meta)
 		return append(dropped, fitTime("event_time", &r.EventTime)...)
 	}
 	r := c.step
 	r.RequestId = usableRequestID(r.RequestId)
-	dropped = fields.Fit(r)
+	dropped = protocol.FitFields(r)
 	dropped = append(dropped, fitTime("event_time", &r.EventTime)...)
 	dropped = append(dropped, fitTime("quiet_until", &r.QuietUntil)...)
 	return append(dropped, fitAfter(r)...)

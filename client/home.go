@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 	"github.com/spexio/spex/internal/sys/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -89,7 +89,7 @@ func (h *home) saved() string {
 
 // saveHome writes the id of a cluster into a directory. An operator may do so too, so everybody may read the file.
 func saveHome(dir, id string) error {
-	return atomicfile.WriteFile(filepath.Join(dir, homeFile), []byte(id+"\n"), 0o644)
+	return safefile.WriteFile(filepath.Join(dir, homeFile), []byte(id+"\n"), 0o644)
 }
 
 // save writes each new id into Async.Dir, until the client is closed.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/internal/wire/majority"
+	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -80,7 +80,7 @@ func hasExamined(resp any) bool {
 
 // mostRespond reports whether more than half of the members respond.
 func mostRespond(nodes []*spexv1.NodeStatus) bool {
-	view := majority.View{}
+	view := protocol.MajorityView{}
 	for _, n := range nodes {
 		view.Add(cmp.Or(n.GetName(), n.GetId()), n.GetReachable(), n.GetState() == spexv1.NodeState_NODE_STATE_REMOVED)
 	}

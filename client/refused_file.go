@@ -13,8 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/sys/atomicfile"
-	"github.com/spexio/spex/internal/sys/filelock"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 // The files in Async.Dir for refused steps.
@@ -110,7 +109,7 @@ func (r *refusedFile) write(path string, lines []byte) error {
 	if len(old) > 0 && old[len(old)-1] != '\n' {
 		old = append(old, '\n')
 	}
-	return atomicfile.WriteFile(path, r.fit(append(old, lines...)), 0o600)
+	return safefile.WriteFile(path, r.fit(append(old, lines...)), 0o600)
 }
 
 // fit drops the oldest lines of a full file, and counts them in its first line. If refused steps stayed in the queue
@@ -148,7 +147,7 @@ func appendLines(path string, size int64, lines []byte) error {
 // changeRefused calls change with the path of the file, while no other process changes it.
 func changeRefused(dir string, change func(path string) error) error {
 	for begun := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		lock, err := filelock.Lock(filepath.Join(dir, refusedLock))
+		lock, err := safefile.Lock(filepath.Join(dir, refusedLock))
 		switch {
 		case err == nil:
 			left, _ := fs.Glob(os.DirFS(dir), "."+refusedName+".*.tmp") // of a crash while the file was replaced
@@ -156,7 +155,7 @@ func changeRefused(dir string, change func(path string) error) error {
 				_ = os.Remove(filepath.Join(dir, name))
 			}
 			return errors.Join(change(filepath.Join(dir, refusedName)), lock.Close())
-		case !errors.Is(err, filelock.ErrHeld):
+		case !errors.Is(err, safefile.ErrLocked):
 			return err
 		case time.Since(begun) > refusedPatience:
 			return fmt.Errorf("another process keeps %s locked", filepath.Join(dir, refusedLock))
@@ -186,7 +185,7 @@ func removeRefused(path string, calls map[string]bool) error {
 	if !steps {
 		return os.Remove(path)
 	}
-	if err := atomicfile.WriteFile(path, rest, info.Mode().Perm()); err != nil {
+	if err := safefile.WriteFile(path, rest, info.Mode().Perm()); err != nil {
 		return err
 	}
 	return keepOwner(path, info)

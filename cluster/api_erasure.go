@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/spec"
@@ -120,7 +120,7 @@ func (n *Node) GetErasure(ctx context.Context, req *spexv1.GetErasureRequest) (*
 	if resp.Erasure = cmp.Or(req.GetErasure(), newest); resp.Erasure > newest {
 		return nil, refusal.Errorf(invalidArgument, "this cluster has no erasure %d: leave the number out for the newest one", resp.Erasure)
 	}
-	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
+	ctx, cancel := context.WithTimeout(ctx, route.SurveyPatience)
 	defer cancel()
 	var work panics.Group
 	for _, node := range n.catalog.machine.Nodes() {

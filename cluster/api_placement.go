@@ -11,7 +11,6 @@ import (
 	"github.com/spexio/spex/cluster/internal/placer"
 	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/cluster/internal/route"
-	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -152,13 +151,13 @@ func (n *Node) Transfer(ctx context.Context, req *spexv1.TransferLeadershipReque
 // tolerance returns how many more voters of a group may fail while the group keeps its
 // majority. It uses the configuration that the leader reports, and returns nil if there is
 // no such report.
-func tolerance(lead *peerv1.GroupStatus, groups survey.Replicas) *int32 {
+func tolerance(lead *peerv1.GroupStatus, groups route.Replicas) *int32 {
 	if len(lead.GetVoters()) == 0 {
 		return nil
 	}
 	up := 0
 	for _, id := range lead.GetVoters() {
-		if own := groups.Of(id, lead.GetGroup()); survey.TakesPart(own) && survey.Laggard(lead, own, id) == nil {
+		if own := groups.Of(id, lead.GetGroup()); route.TakesPart(own) && route.Laggard(lead, own, id) == nil {
 			up++
 		}
 	}
@@ -211,7 +210,7 @@ func (n *Node) answers(ctx context.Context, id string) bool {
 	if id == n.cfg.Self.GetId() {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
+	ctx, cancel := context.WithTimeout(ctx, route.SurveyPatience)
 	defer cancel()
 	_, err := n.cfg.Peers.Status(ctx, id, &peerv1.StatusRequest{SpaceOnly: true})
 	return err == nil

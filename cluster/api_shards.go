@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
@@ -20,7 +20,7 @@ func (n *Node) GetShards(ctx context.Context, _ *spexv1.GetShardsRequest) (*spex
 	}
 	layout := layoutMessage(n.catalog.machine.Layout())
 	if leader, known := n.catalog.group.Leader(); known && len(layout.GetSplits()) > 0 && !layout.GetSplits()[0].GetBegun() {
-		ctx, cancel := context.WithTimeout(ctx, survey.Patience)
+		ctx, cancel := context.WithTimeout(ctx, route.SurveyPatience)
 		defer cancel()
 		layout.Waiting = n.asker.Node(ctx, leader, &peerv1.StatusRequest{Groups: []uint32{store.CatalogGroup}}).GetSplitWait()
 	}

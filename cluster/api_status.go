@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/internal/feature"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -67,7 +67,7 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 		byNode[node.GetId()] = st
 		resp.Nodes = append(resp.Nodes, st)
 	}
-	reports := survey.Of(nodes, answers)
+	reports := route.ReportsOf(nodes, answers)
 	if s := n.catalog.machine.Splitting(); s != nil {
 		if why := reports.About(s.GetChild(), n.catalog.machine).WhyNoLeader(); why != "" {
 			resp.SplitWait = fmt.Sprintf("the split of shard %d is under way, and the new shard %d has no leader yet: %s", s.GetParent(), s.GetChild(), why)
@@ -84,7 +84,7 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 		}
 	}
 	for _, p := range n.catalog.machine.Placements() {
-		st := shardStatus(survey.Group{Reports: reports, ID: p.GetShard(), Placed: p.GetReplicas()})
+		st := shardStatus(route.GroupReports{Reports: reports, ID: p.GetShard(), Placed: p.GetReplicas()})
 		st.Formed = p.GetFormed()
 		resp.Shards = append(resp.Shards, st)
 		for _, id := range p.GetReplicas() {
@@ -106,12 +106,12 @@ func (c *catalogReplica) survey(ctx context.Context, hash bool) (nodes []*statev
 	nodes = c.machine.Nodes()
 	answers = c.node.asker.All(ctx, nodes, hash)
 	var newest uint64
-	for key, st := range survey.Of(nodes, answers).Said {
+	for key, st := range route.ReportsOf(nodes, answers).Said {
 		if key.Group == store.CatalogGroup {
 			newest = max(newest, st.GetAppliedIndex())
 		}
 	}
-	wait, cancel := context.WithTimeout(ctx, survey.Patience)
+	wait, cancel := context.WithTimeout(ctx, route.SurveyPatience)
 	defer cancel()
 	if c.group.WaitApplied(wait, newest) != nil {
 		return nodes, answers, newest - min(newest, c.group.Status().Applied)
@@ -123,10 +123,10 @@ func (c *catalogReplica) survey(ctx context.Context, hash bool) (nodes []*statev
 }
 
 // shardStatus merges the reports of the replicas of a group.
-func shardStatus(reports survey.Group) *spexv1.ShardStatus {
+func shardStatus(reports route.GroupReports) *spexv1.ShardStatus {
 	id, replicas, groups, names := reports.ID, reports.Placed, reports.Said, reports.Names
 	st := &spexv1.ShardStatus{Id: id, NoLeader: reports.WhyNoLeader()}
-	leader, lead := survey.NewestLeader(id, replicas, groups)
+	leader, lead := route.NewestLeader(id, replicas, groups)
 	st.Leader = leader
 	for _, node := range replicas {
 		st.Term = max(st.Term, groups.Of(node, id).GetTerm())
@@ -139,7 +139,7 @@ func shardStatus(reports survey.Group) *spexv1.ShardStatus {
 		r := &spexv1.ReplicaStatus{
 			NodeId: node, NodeName: names[node], State: g.GetState(), AppliedIndex: g.GetAppliedIndex(), CommitIndex: g.GetCommitIndex(),
 			StateHash: hex.EncodeToString(g.GetStateHash()), StateHashIndex: g.GetStateHashIndex(), Error: g.GetError(), Activity: g.GetActivity(),
-			Voter: slices.Contains(lead.GetVoters(), node), Behind: survey.WhyBehind(lead, g, node),
+			Voter: slices.Contains(lead.GetVoters(), node), Behind: route.WhyBehind(lead, g, node),
 		}
 		if g == nil {
 			r.State = "unreachable"

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/route"
-	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/internal/node/diskstate"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -148,13 +147,13 @@ func (n *Node) cleanForRoom(ctx context.Context, shards []uint32) error {
 // cut there. A member without the entries before a cut would need a copy, for which a short disk has no room.
 func (n *Node) prepareCut(ctx context.Context, g *shard.Group) (through uint64, err error) {
 	members := slices.Concat(g.Members())
-	call, cancel := context.WithTimeout(ctx, survey.Patience)
+	call, cancel := context.WithTimeout(ctx, route.SurveyPatience)
 	defer cancel()
-	said := n.asker.Members(call, g.ID(), members, func(survey.Replicas) bool { return false })
+	said := n.asker.Members(call, g.ID(), members, func(route.Replicas) bool { return false })
 	through = math.MaxUint64
 	for _, member := range members {
 		status := said.Of(member, g.ID())
-		if !survey.TakesPart(status) {
+		if !route.TakesPart(status) {
 			return 0, fmt.Errorf("the replica on node %s is away, and may need it", member)
 		}
 		through = min(through, status.GetAppliedIndex())

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -62,11 +62,11 @@ func (set *replicaSet) reserveForCopy(shard uint32, need uint64) (left uint64) {
 
 // roomForCopy is shard.Config.Room for one shard.
 func (set *replicaSet) roomForCopy(ctx context.Context, node string, id uint32, need uint64) (free uint64, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
+	ctx, cancel := context.WithTimeout(ctx, route.SurveyPatience)
 	defer cancel()
 	resp := set.node.asker.Node(ctx, node, &peerv1.StatusRequest{Groups: []uint32{id}, CopyBytes: need})
 	switch {
-	case len(resp.GetGroups()) == 0 || !survey.TakesPart(resp.GetGroups()[0]):
+	case len(resp.GetGroups()) == 0 || !route.TakesPart(resp.GetGroups()[0]):
 		return 0, false
 	case resp.CopyRoomBytes == nil: // an earlier release
 		return set.spare(resp.GetSpace()), true

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -78,7 +78,7 @@ func TestAChangeWaitsBrieflyForLiveNodes(t *testing.T) {
 		} {
 			began := time.Now()
 			n := &Node{cfg: NodeConfig{Peers: cannedPeers{began: began}, Members: func() []gossip.Member { return []gossip.Member{{ID: c.node, Status: c.status}} }}}
-			n.asker = &survey.Asker{Remote: n.cfg.Peers.Status}
+			n.asker = &route.Surveyor{Remote: n.cfg.Peers.Status}
 			ctx, cancel := context.WithTimeout(t.Context(), c.deadline)
 			n.awaitSpread(ctx, 9)
 			cancel()

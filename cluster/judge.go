@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/sys/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -61,7 +60,7 @@ func (r *replica) judgeAll(ctx context.Context) error {
 		if err := r.propose(ctx, cmds); err != nil {
 			return err
 		}
-		if broken.Enabled && broken.Is(broken.VerdictTwice) {
+		if failpoint.BreaksEnabled && failpoint.IsBroken(failpoint.VerdictTwice) {
 			judgeTwice(ctx, r, cmds)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/spexio/spex/cluster/internal/links"
 	"github.com/spexio/spex/cluster/internal/placer"
 	"github.com/spexio/spex/cluster/internal/route"
-	"github.com/spexio/spex/cluster/internal/survey"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/shard"
 )
@@ -89,8 +88,8 @@ func (n *Node) newLinks() *links.Watch {
 	})
 }
 
-func (n *Node) newAsker() *survey.Asker {
-	return &survey.Asker{
+func (n *Node) newAsker() *route.Surveyor {
+	return &route.Surveyor{
 		ID: n.cfg.Self.GetId(), Catalog: n.catalog.machine,
 		CatalogVoters: func() []string {
 			voters, _ := n.catalog.group.Members()

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/clock"
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
@@ -70,7 +70,7 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 	}
 	for id, err := range refused {
 		if asked(id) {
-			resp.Groups = append(resp.Groups, &peerv1.GroupStatus{Group: id, State: survey.StateRefused, Error: describeFailure(err)})
+			resp.Groups = append(resp.Groups, &peerv1.GroupStatus{Group: id, State: route.StateRefused, Error: describeFailure(err)})
 		}
 	}
 	for id, r := range replicas {

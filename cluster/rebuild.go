@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/sys/filesys"
@@ -173,12 +173,12 @@ func (set *replicaSet) livesWithout(ctx context.Context, id uint32) (*peerv1.Gro
 	if lead == nil || leader == set.node.cfg.Self.GetId() {
 		return nil, errors.New("no other node leads the shard")
 	}
-	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
+	ctx, cancel := context.WithTimeout(ctx, route.SurveyPatience)
 	defer cancel()
-	enough := func(said survey.Replicas) bool {
+	enough := func(said route.Replicas) bool {
 		current := 0
 		for _, s := range said {
-			if survey.TakesPart(s) && survey.Follows(s, leader, lead) && s.GetLastIndex() >= lead.GetCommitIndex() {
+			if route.TakesPart(s) && route.Follows(s, leader, lead) && s.GetLastIndex() >= lead.GetCommitIndex() {
 				current++
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/report/triage"
-	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -33,7 +33,7 @@ func (r *replica) prepareRead(ctx context.Context, c spexv1.Consistency, minInde
 	} else if _, err := r.group.ReadIndex(ctx); err != nil {
 		return nil, err
 	}
-	if minIndex > 0 && !(broken.Enabled && broken.Is(broken.MinIndexIgnored)) {
+	if minIndex > 0 && !(failpoint.BreaksEnabled && failpoint.IsBroken(failpoint.MinIndexIgnored)) {
 		if err := r.group.WaitApplied(ctx, minIndex); err != nil {
 			return nil, err
 		}

@@ -13,9 +13,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/clock"
-	"github.com/spexio/spex/cluster/internal/devlog"
-	"github.com/spexio/spex/cluster/internal/leadlog"
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/nodelog"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/node/diskspace"
@@ -50,7 +49,7 @@ type replicaNode struct {
 
 	// The set decides with these which replicas run, and keeps the counts of those that close.
 	space    *diskspace.Watch
-	asker    *survey.Asker
+	asker    *route.Surveyor
 	meter    *workflows.Meter
 	transfer func(ctx context.Context, group uint32, to string) error
 
@@ -58,9 +57,9 @@ type replicaNode struct {
 	clock      *clock.Clock
 	judge      *models.Judge
 	queries    *query.Cache
-	deviations *devlog.Log
+	deviations *nodelog.Deviations
 	lists      *deviations.Room
-	leads      *leadlog.Log
+	leads      *nodelog.Leadership
 }
 
 // replicaSet opens, closes, mends, splits and deletes the replicas of shards on a node, as the catalog and the disk demand.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
 )
 
@@ -26,7 +26,7 @@ func (n *Node) Stalled() string {
 	if len(ids) == 0 {
 		return ""
 	}
-	return "it applies no entries of " + survey.ListGroups(ids) + ": its log says what it waits for"
+	return "it applies no entries of " + route.ListGroups(ids) + ": its log says what it waits for"
 }
 
 // stalls returns shard.Status.Stalled for each open group.
@@ -54,9 +54,9 @@ func (n *Node) logStalls(ctx context.Context) {
 			switch why := now[id]; {
 			case why == before[id]:
 			case why == "":
-				n.log.Info("the replica applies entries again", "of", survey.ListGroups([]uint32{id}))
+				n.log.Info("the replica applies entries again", "of", route.ListGroups([]uint32{id}))
 			default:
-				n.log.Warn("the replica is behind", "of", survey.ListGroups([]uint32{id}), "why", why)
+				n.log.Warn("the replica is behind", "of", route.ListGroups([]uint32{id}), "why", why)
 			}
 		}
 		before = now

@@ -3,7 +3,7 @@ package cluster
 import (
 	"slices"
 
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/shard/store"
 )
@@ -66,7 +66,7 @@ func (s succession) pending() string {
 	if len(ids) == 0 {
 		return ""
 	}
-	return "a voter is still missing in " + survey.ListGroups(ids) + ", so no other node may stop: see `spex cluster plan`"
+	return "a voter is still missing in " + route.ListGroups(ids) + ", so no other node may stop: see `spex cluster plan`"
 }
 
 func (s succession) waitsFor(g seats) bool {

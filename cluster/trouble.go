@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 )
 
 const (
@@ -55,7 +55,7 @@ func (n *Node) Unopened() string {
 	if ids = slices.DeleteFunc(ids, func(id uint32) bool { return !n.replicas.placedHere(id) }); len(ids) == 0 {
 		return ""
 	}
-	return "it cannot open " + survey.ListGroups(ids) + ": its log and `spex cluster status` say why"
+	return "it cannot open " + route.ListGroups(ids) + ": its log and `spex cluster status` say why"
 }
 
 // leaderless follows since when the groups of a node have no leader.
@@ -132,7 +132,7 @@ func (l *leaderless) describe(now time.Time) string {
 	if len(ids) == 0 {
 		return ""
 	}
-	return "it reaches no leader of " + survey.ListGroups(ids) + ": most nodes that vote there are down, cut off or behind"
+	return "it reaches no leader of " + route.ListGroups(ids) + ": most nodes that vote there are down, cut off or behind"
 }
 
 // explain logs why groups have no leader, in one line for each new reason.
@@ -144,7 +144,7 @@ func (l *leaderless) explain(ctx context.Context, now time.Time) {
 	}
 	l.explained = now
 	nodes := l.node.catalog.machine.Nodes()
-	all := survey.Of(nodes, l.node.asker.All(ctx, nodes, false))
+	all := route.ReportsOf(nodes, l.node.asker.All(ctx, nodes, false))
 	counted, byReason := l.groups(now, false), map[string][]uint32{}
 	for _, id := range ids {
 		why := all.About(id, l.node.catalog.machine).WhyNoLeader()
@@ -156,6 +156,6 @@ func (l *leaderless) explain(ctx context.Context, now time.Time) {
 		}
 	}
 	for _, why := range slices.Sorted(maps.Keys(byReason)) {
-		l.node.log.Warn("there is no leader, so requests wait or fail", "for", survey.ListGroups(byReason[why]), "why", why)
+		l.node.log.Warn("there is no leader, so requests wait or fail", "for", route.ListGroups(byReason[why]), "why", why)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/verdict/rounds"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -79,7 +79,7 @@ func outrunsOtherOutbox(in *judge.Instance, r *typesv1.Reading) bool {
 	if in == nil || r.GetOthersStored() == 0 || in.History.Len() < maxStepsAhead {
 		return false
 	}
-	isOther := func(d rounds.Delivery) bool { return d.Outbox != r.GetOutbox() }
+	isOther := func(d missingstep.Delivery) bool { return d.Outbox != r.GetOutbox() }
 	last := in.History.UpTo(in.Latest(), maxStepsAhead)
 	isAhead := len(last) > 0 && in.History.At(last[0]).Happened() > r.GetOthersStored()
 	return isAhead && slices.ContainsFunc(in.Rounds.All(), isOther)

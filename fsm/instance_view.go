@@ -21,7 +21,6 @@ import (
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/provenance"
-	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -94,7 +93,7 @@ type InstanceView struct {
 	versionSpans judge.VersionSpans
 	positions    *positions.SourcePositions
 	// rows has the keys of the database rows that belong to the instance, and the ids of the instances that its steps name as related.
-	rows       rows.Keys
+	rows       judge.RowKeys
 	deviations *statev1.Involvements
 	// viewMemoryBytes is the memory that the view holds, in bytes. It is set only if a search for instances has made the view (see Candidate).
 	viewMemoryBytes

@@ -17,7 +17,6 @@ import (
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
-	"github.com/spexio/spex/internal/verdict/rounds"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -83,9 +82,9 @@ func (m missingStepRecorder) rememberRound(c *statev1.Step, res machine.Result) 
 
 // deliveryOf returns the outbox and the relay round in which the step c was delivered, together with seq, its sequence number. Outbox and
 // round are 0 unless c is the row of an outbox.
-func deliveryOf(c *statev1.Step, seq uint64) rounds.Delivery {
+func deliveryOf(c *statev1.Step, seq uint64) missingstep.Delivery {
 	r := c.GetObservation().GetReading()
-	return rounds.Delivery{Outbox: r.GetOutbox(), Round: r.GetRound(), Seq: seq}
+	return missingstep.Delivery{Outbox: r.GetOutbox(), Round: r.GetRound(), Seq: seq}
 }
 
 // isRetake reports whether the outbox row c, whose request id is known already, is a new step and no retry. That is so if the database has
@@ -123,7 +122,7 @@ func (lh lostCommitHandler) exemptRow(key machine.Key, rec *judge.InstanceRecord
 			all[i].Round = lh.loss.GetKeptRound()
 		}
 	}
-	in.Rounds = rounds.Of(all)
+	in.Rounds = missingstep.RoundLogOf(all)
 	lh.shard.storeRecord(rec)
 }
 
@@ -156,7 +155,7 @@ func (lh lostCommitHandler) recordStored(rec *judge.InstanceRecord) {
 	if len(lost) == 0 {
 		return
 	}
-	in.Rounds = rounds.Of(slices.DeleteFunc(in.Rounds.All(), lh.loss.covers))
+	in.Rounds = missingstep.RoundLogOf(slices.DeleteFunc(in.Rounds.All(), lh.loss.covers))
 	missingStep := lh.missingStepFor(in, lost)
 	lh.forgetVersions(in, missingStep.Undone.Since)
 	lh.addEntry(rec, missingStep)
@@ -266,7 +265,7 @@ func (lh lostCommitHandler) recordUnread(key machine.Key, rec *judge.InstanceRec
 // It returns one step for each action of the specification, except for those that the instance has lately had from elsewhere.
 func (lh lostCommitHandler) guessUnreadSteps(version *judge.SpecVersionState, in *judge.Instance) (steps []*typesv1.UndoneStep) {
 	all, taken := in.Rounds.All(), map[string]bool{}
-	for _, seq := range in.History.UpTo(in.Latest(), rounds.Exact) {
+	for _, seq := range in.History.UpTo(in.Latest(), missingstep.ExactRounds) {
 		if !lh.loss.hasSent(all, seq) {
 			taken[in.History.At(seq).T.Action] = true
 		}
@@ -311,7 +310,7 @@ type lostOutboxCommits struct {
 }
 
 // covers reports whether the delivery d of a step is among the lost commits: it came from their outbox, in a relay round that is lost.
-func (l lostOutboxCommits) covers(d rounds.Delivery) bool {
+func (l lostOutboxCommits) covers(d missingstep.Delivery) bool {
 	return d.Outbox == l.GetOutbox() && l.GetKeptRound() < d.Round && d.Round <= l.GetLastRound()
 }
 
@@ -379,8 +378,8 @@ func (l lostOutboxCommits) suspectSteps(in *judge.Instance) (list []uint64) {
 
 // hasSent reports whether the step seq of an instance has come from the outbox that has lost commits. The parameter all says from which
 // outbox, and in which relay round, the instance's steps were delivered.
-func (l lostOutboxCommits) hasSent(all []rounds.Delivery, seq uint64) bool {
-	return slices.ContainsFunc(all, func(d rounds.Delivery) bool { return d.Seq == seq && d.Outbox == l.GetOutbox() })
+func (l lostOutboxCommits) hasSent(all []missingstep.Delivery, seq uint64) bool {
+	return slices.ContainsFunc(all, func(d missingstep.Delivery) bool { return d.Seq == seq && d.Outbox == l.GetOutbox() })
 }
 
 // mayIncludeBeginningOf reports whether the outbox rows that the database lost before the relay read them may include the beginning for

@@ -19,7 +19,6 @@ import (
 	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
-	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -570,7 +569,7 @@ func (m missingStepRecorder) wouldBeStep(rec *judge.InstanceRecord, c *statev1.S
 	if repeatsState && !late {
 		return m.judge.Spec(in.Spec).RuleSet.Follows() // rules with previous values read even a record that is no step
 	}
-	return in.Novelty(c) != rows.Repeated
+	return in.Novelty(c) != judge.RowRepeated
 }
 
 // skippedHash returns the hash by which a source record that spex ingest could not map is recognised if it is read again, so that its

@@ -27,7 +27,6 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/storage/kv"
-	"github.com/spexio/spex/internal/storage/kv/reserve"
 	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/testkit/allocated"
 	"github.com/spexio/spex/internal/testkit/filled"
@@ -327,7 +326,7 @@ func TestEveryFieldOfAStepIsPackedAndRestored(t *testing.T) {
 const longRecordBytes = 128 << 10
 
 // borrower returns a shard during an upgrade, whose cache has room for no long record.
-func borrower(t *testing.T, from *reserve.Reserve) (*log, *Shard) {
+func borrower(t *testing.T, from *kv.Reserve) (*log, *Shard) {
 	l, s := newOldOrders(t, learning)
 	l.Level = feature.Pieces - 1
 	s.UseLoan(from.Open())
@@ -351,7 +350,7 @@ func TestALongRecordStaysOpenAndChangesNoResult(t *testing.T) {
 	key := machine.Key{Namespace: "default", ID: "long"}
 	var dumps [][]byte
 	for _, memory := range []int{0, longRecordBytes} {
-		l, s := borrower(t, reserve.New(memory, func() {}))
+		l, s := borrower(t, kv.NewReserve(memory, func() {}))
 		beginLong(l, key)
 		writes := s.records.Writes
 		for range 20 {
@@ -373,7 +372,7 @@ func TestALongRecordStaysOpenAndChangesNoResult(t *testing.T) {
 
 func TestBorrowedMemoryGoesToTheShardThatUsesIt(t *testing.T) {
 	key, recalls := machine.Key{Namespace: "default", ID: "long"}, 0
-	shared := reserve.New(longRecordBytes, func() { recalls++ })
+	shared := kv.NewReserve(longRecordBytes, func() { recalls++ })
 	firstLog, first := borrower(t, shared)
 	secondLog, second := borrower(t, shared)
 	beginLong(firstLog, key)
@@ -411,7 +410,7 @@ func TestBorrowedMemoryComesBack(t *testing.T) {
 		},
 		"the shard is closed": func(_ *log, s *Shard) { s.records.Borrowing.Loan.End() },
 	} {
-		shared := reserve.New(longRecordBytes, func() {})
+		shared := kv.NewReserve(longRecordBytes, func() {})
 		other := shared.Open()
 		l, s := borrower(t, shared)
 		beginLong(l, key)
@@ -427,7 +426,7 @@ func TestBorrowedMemoryComesBack(t *testing.T) {
 
 func TestALongRecordIsCopiedOnceOnItsWayToTheStore(t *testing.T) {
 	key := machine.Key{Namespace: "default", ID: "long"}
-	l, s := borrower(t, reserve.New(16<<20, func() {}))
+	l, s := borrower(t, kv.NewReserve(16<<20, func() {}))
 	beginLong(l, key)
 	data := string(rules.AppendField(nil, "note", strings.Repeat("x", 500)))
 	l.Entry(slices.Repeat([]*statev1.Command{stepCommand(key, "tick", "new", &statev1.Step{Data: data})}, 999)...)

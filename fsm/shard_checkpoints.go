@@ -10,7 +10,6 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/internal/storage/kv"
-	"github.com/spexio/spex/internal/storage/kv/reserve"
 	"github.com/spexio/spex/internal/sys/bug"
 )
 
@@ -179,7 +178,7 @@ func (s *Shard) CachedBytes() int64 {
 
 // UseLoan lets the shard exceed the size of its record cache for instances with long histories, with memory that it borrows from a reserve
 // of its node. It needs that only below feature.Pieces, where long records are not cut into segments. Call it before the first log entry.
-func (s *Shard) UseLoan(loan *reserve.Loan) {
+func (s *Shard) UseLoan(loan *kv.Loan) {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
 	s.records.Borrowing.Loan = loan

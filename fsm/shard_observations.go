@@ -14,7 +14,6 @@ import (
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/missingstep"
-	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -266,7 +265,7 @@ func (s *Shard) observe(key machine.Key, rec *judge.InstanceRecord, c *statev1.S
 	version := s.judge.Spec(in.Spec)
 	c = version.AsCreation(in, c)
 	p := s.pipelineFor(rec, version, c)
-	if novelty := in.Novelty(c); novelty != rows.New {
+	if novelty := in.Novelty(c); novelty != judge.RowNew {
 		return p.finish(p.judgeWithRows(nil, novelty, &req), &req)
 	}
 	redated := s.judge.Redate(p.version, in, c)
@@ -301,7 +300,7 @@ func (s *Shard) beginObserved(key machine.Key, rec *judge.InstanceRecord, c *sta
 		return s.sourceWaits().skipOrHold(key, rec, c, req)
 	case first.T.To == "":
 		return refuseNoInitialState(version)
-	case o.GetMode() == statev1.Observation_MODE_ADOPT && (rows.Keys{}).Judge(c.GetAction(), o.GetOnce(), nil, true) == rows.MaybeRepeated:
+	case o.GetMode() == statev1.Observation_MODE_ADOPT && (judge.RowKeys{}).Judge(c.GetAction(), o.GetOnce(), nil, true) == judge.RowMaybeRepeated:
 		s.countDropped(key, rec, c, judge.EffectMaybeRepeated)
 		return s.storeNoStep(key, rec, c, req, judge.EffectMaybeRepeated)
 	case o.GetNoMemory() != "":

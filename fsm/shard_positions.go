@@ -13,7 +13,6 @@ import (
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
-	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -228,7 +227,7 @@ func (s *Shard) isTooFarBehind(rec *judge.InstanceRecord, c *statev1.Step) bool 
 	case rec.Live == nil:
 		return true
 	case o.GetSpec() != "" && o.GetSpec() != rec.Spec.Name, // a step for another specification is refused later, and not dropped
-		rec.Live.Novelty(c) != rows.New:
+		rec.Live.Novelty(c) != judge.RowNew:
 		return false
 	}
 	version := s.judge.Spec(rec.Live.Spec)

@@ -16,14 +16,12 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/storage/kv"
-	"github.com/spexio/spex/internal/storage/snaprecord"
 	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/oldids"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/reports"
-	"github.com/spexio/spex/internal/verdict/rounds"
-	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -367,7 +365,7 @@ type snapshotLoader struct {
 	// spare is the record of the previously loaded instance, which is no longer needed since the store has a packed copy, or nil. The next
 	// instance reuses the memory of its history and request window.
 	spare   *judge.InstanceRecord
-	decoder snaprecord.Decoder
+	decoder snapshot.RecordDecoder
 	// lastKey is the identifier that was stored last, or nil before the first. It serves to check that the stream is sorted by identifier.
 	lastKey *machine.Key
 	// storeErr is the error of a failed write to the store, which does not mean that the snapshot is damaged.
@@ -651,8 +649,8 @@ func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *ju
 			Seq: r.GetSeq(), State: r.GetState(), History: steps, OffModel: r.GetOffModel(), Awaiting: r.GetAwaiting(),
 			InitRequest: r.GetInitRequestId(), InitHash: r.GetInitHash(), TimedOut: r.GetTimedOutSeq(),
 			Worst: r.GetConformance(), Rules: r.GetRules(), Adopted: r.GetAdopted(),
-			Rows: rows.Keys{Record: r.GetRows()}, StepReorderingState: recordstore.RestoreOrderState(r.GetOrder()),
-			Deviations: r.GetInvolved(), Rounds: rounds.Log(r.GetRounds()),
+			Rows: judge.RowKeys{Record: r.GetRows()}, StepReorderingState: recordstore.RestoreOrderState(r.GetOrder()),
+			Deviations: r.GetInvolved(), Rounds: missingstep.RoundLog(r.GetRounds()),
 		}
 	}
 	rec.SetEarlierVersions(r.GetEarlier())

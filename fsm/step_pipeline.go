@@ -8,7 +8,6 @@ import (
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/missingstep"
-	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -237,7 +236,7 @@ func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) stepInsertionR
 	}
 	switch {
 	case judge.HasRowFields(o):
-		return p.judgeWithRows(steps, rows.New, req)
+		return p.judgeWithRows(steps, judge.RowNew, req)
 	case len(steps) == 0:
 		return noStep(judge.EffectUnchanged)
 	}
@@ -266,7 +265,7 @@ func (p *stepPipeline) judgePlanned(steps []judge.StepFromObservation, req judge
 // judgeWithRows judges an observation that has a backfill, a row key (by which a database row counts only once) or links to other
 // instances, and records these in the instance. The parameter steps has the steps that the observation means at the end of the history, if
 // any. novelty says whether the instance has had the row key before.
-func (p *stepPipeline) judgeWithRows(steps []judge.StepFromObservation, novelty rows.Novelty, req *judge.StepRequest) (judged stepInsertionResult) {
+func (p *stepPipeline) judgeWithRows(steps []judge.StepFromObservation, novelty judge.RowNovelty, req *judge.StepRequest) (judged stepInsertionResult) {
 	rec, in, version, o := p.rec, p.in, p.version, p.cmd.GetObservation()
 	var found []*typesv1.Finding
 	if len(steps) > 0 && o.GetMode() == statev1.Observation_MODE_RESYNC {
@@ -277,7 +276,7 @@ func (p *stepPipeline) judgeWithRows(steps []judge.StepFromObservation, novelty 
 	}
 	in.Rows.RecordKey(o.GetOnce())
 	switch {
-	case novelty == rows.MaybeRepeated:
+	case novelty == judge.RowMaybeRepeated:
 		judged = p.dropMaybeRepeated()
 	case len(steps) > 0:
 		in.Rows.Link(o.GetLinks())

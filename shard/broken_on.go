@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/shard/store"
 )
 
@@ -54,10 +54,10 @@ const trusted = 10 * time.Second
 var lastSeenLeading sync.Map // for each *Group, the time.Time at which it was last seen to lead
 
 // LedLately reports whether this node answers reads without a confirm round. With
-// broken.ReadsUnconfirmed, the node does so while it leads, and for ten seconds after it
+// failpoint.ReadsUnconfirmed, the node does so while it leads, and for ten seconds after it
 // was last seen to lead. Otherwise LedLately returns false.
 func LedLately(g *Group) bool {
-	if !broken.Is(broken.ReadsUnconfirmed) {
+	if !failpoint.IsBroken(failpoint.ReadsUnconfirmed) {
 		return false
 	}
 	if _, leads := g.Leading(); leads {

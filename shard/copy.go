@@ -12,7 +12,7 @@ import (
 
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/diskstate"
-	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/text/wording"
 )
 
@@ -106,7 +106,7 @@ func (c *copies) pin() (machine.Snapshot, position, error) {
 	if err != nil || at.index >= applied {
 		return view, at, err
 	}
-	if c.lostEntries || broken.Enabled && broken.Is(broken.CopyAwaitsCommit) {
+	if c.lostEntries || failpoint.BreaksEnabled && failpoint.IsBroken(failpoint.CopyAwaitsCommit) {
 		view.Release()
 		return nil, at, errCopyAgain
 	}
@@ -162,7 +162,7 @@ func (s *arrivingSink) Write(p []byte) (int, error) {
 // Close records the snapshot. From then on the replica's own log is lost, also after a crash.
 func (s *arrivingSink) Close() error {
 	var err error
-	if !broken.Enabled || !broken.Is(broken.CopyOverSplit) {
+	if !failpoint.BreaksEnabled || !failpoint.IsBroken(failpoint.CopyOverSplit) {
 		err = s.copies.adapter.applyStoredSplits(s.copies.cfg.Stores.Logs, diskstate.SplitsOf(s.start))
 	}
 	if err != nil {

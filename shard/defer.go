@@ -7,7 +7,7 @@ import (
 
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/wire/callctx"
-	"github.com/spexio/spex/internal/wire/deferral"
+	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -29,7 +29,7 @@ func mayDefer(ctx context.Context, cmds []*statev1.Command) bool {
 	if !callctx.Deferrable(ctx) {
 		return false
 	}
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < deferral.ShortestTimeout {
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < protocol.ShortestDeferralTimeout {
 		return false
 	}
 	return !slices.ContainsFunc(cmds, lacksEventTime)
@@ -55,7 +55,7 @@ func (q *queue) scheduleLocked(c *call, wasEmpty bool) {
 	case !c.deferrable, q.waiting >= min(worthAnEntry, q.limit/reservedShare), time.Since(q.flushed) < flushLasts:
 		q.releaseLocked()
 	case wasEmpty && q.tick == nil:
-		q.tick = time.AfterFunc(signal.UntilNext(deferral.Tick), q.release)
+		q.tick = time.AfterFunc(signal.UntilNext(protocol.DeferralTick), q.release)
 	}
 }
 

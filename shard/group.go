@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/internal/node/effort"
-	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/sys/hclogslog"
 	"github.com/spexio/spex/internal/sys/signal"
 )
@@ -110,7 +110,7 @@ func Open(cfg Config) (*Group, error) {
 	if err := forgetHalfBootstrap(cfg.Stores, cfg.Logger); err != nil {
 		return nil, fmt.Errorf("open group %d on node %s: %w", cfg.ID, cfg.NodeID, err)
 	}
-	if broken.Enabled && broken.Is(broken.TailLost) {
+	if failpoint.BreaksEnabled && failpoint.IsBroken(failpoint.TailLost) {
 		loseTail(cfg)
 	}
 	if err := skipLostEntries(cfg); err != nil {

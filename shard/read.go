@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -69,7 +69,7 @@ type readResult struct {
 // taken part in an election after it. A pause of this process does no harm: the answers
 // may be old when the read ends, but they are never older than the beginning of the read.
 func (g *Group) ReadIndex(ctx context.Context) (uint64, error) {
-	if broken.Enabled && LedLately(g) {
+	if failpoint.BreaksEnabled && LedLately(g) {
 		return g.adapter.appliedIndex(), nil
 	}
 	if _, err := g.awaitLeading(ctx); err != nil {

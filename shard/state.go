@@ -11,7 +11,6 @@ import (
 
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/diskstate"
-	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/sys/failpoint"
 )
 
@@ -75,7 +74,7 @@ func (r *fsmAdapter) damaged() bool {
 
 // checkpoint must succeed before a marker is stored, since Raft then cuts the log.
 func (r *fsmAdapter) checkpoint() error {
-	if broken.Enabled && broken.Is(broken.CutBeforeCheckpoint) {
+	if failpoint.BreaksEnabled && failpoint.IsBroken(failpoint.CutBeforeCheckpoint) {
 		return nil
 	}
 	return r.state.Checkpoint(r.ctx)

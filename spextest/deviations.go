@@ -8,7 +8,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/report/triage"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/text/wording"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -39,7 +39,7 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 		if t := d.GetTransition(); d.GetKind() == triage.Step {
 			c.told[specStep{d.GetSpec(), model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}}] = true
 		}
-		title := termtext.Visible(triage.Caption(d))
+		title := safetext.Visible(triage.Caption(d))
 		fmt.Fprintf(c.output, "spextest: %s: DEVIATION: %s (%d in all, last by %s)\n  %s\n", d.GetSpec(), title, d.GetCount(), ids.describe(d.GetLastInstance()), d.GetExplanation())
 	}
 	for _, b := range resp.GetBlindSpots() {
@@ -76,7 +76,7 @@ func (c *config) reportBlindSpot(prefix string, b *spexv1.BlindSpot) {
 	case triage.RuleNeverRan:
 		advice = "Add a test with a step that the rule applies to."
 	}
-	fmt.Fprintf(c.output, "%s%s\n", prefix, termtext.Visible(b.GetTitle()))
+	fmt.Fprintf(c.output, "%s%s\n", prefix, safetext.Visible(b.GetTitle()))
 	c.printNotes(b.GetText(), b.GetExample().GetExplanation(), advice)
 }
 
@@ -95,7 +95,7 @@ func (c *config) reportPossible(prefix string, b *spexv1.BlindSpot, fails bool) 
 	if last := b.GetExample().GetInstance(); last != "" {
 		count += ", last " + ids.describe(last)
 	}
-	fmt.Fprintf(c.output, "%sPOSSIBLE DEVIATION: %s (%s)\n", prefix, termtext.Visible(p.GetTitle()), count)
+	fmt.Fprintf(c.output, "%sPOSSIBLE DEVIATION: %s (%s)\n", prefix, safetext.Visible(p.GetTitle()), count)
 	c.printNotes(triage.Evidence(b), p.GetWhy(), p.GetRemedy())
 	if !fails {
 		fmt.Fprintln(c.output, "  It fails the run only with the option FailOnUnchecked.")

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/model"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 const (
@@ -181,5 +181,5 @@ func write(path, name string, transitions []model.Transition) error {
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, data.Bytes()) {
 		return nil
 	}
-	return atomicfile.WriteFile(path, data.Bytes(), 0o644)
+	return safefile.WriteFile(path, data.Bytes(), 0o644)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/spexio/spex/internal/model/picture"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -235,7 +235,7 @@ func (c *config) judge(s seen, transitions []model.Transition) (verdict, error) 
 		}
 		fails = fails || forbidden
 		if forbidden && !c.told[specStep{s.spec.Name, t}] {
-			title := termtext.Visible(triage.StepCaption(client.ConformanceForbidden, t))
+			title := safetext.Visible(triage.StepCaption(client.ConformanceForbidden, t))
 			fmt.Fprintf(&text, "spextest: %s: DEVIATION: %s\n  %s\n", s.spec.Name, title, why)
 		}
 	}

@@ -12,13 +12,11 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	"github.com/spexio/spex/internal/auth/guard"
-	"github.com/spexio/spex/internal/wire/direct"
+	"github.com/spexio/spex/internal/wire/capacity"
 	"github.com/spexio/spex/internal/wire/frames"
-	"github.com/spexio/spex/internal/wire/inflight"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/transport/internal/clocks"
 )
 
 // Backend is what the public API serves: a node of a cluster.
@@ -168,9 +166,9 @@ type APIOptions struct {
 	// Interceptors surround the unary calls of admitted callers, also those of InProcess.
 	Interceptors []grpc.UnaryServerInterceptor
 	// InProcess, if set, gets the methods that record steps: the HTTP front of a server calls them without gRPC.
-	InProcess *direct.Conn
+	InProcess *DirectConn
 	// Budget, if set, bounds the bytes of the requests under way. Unary requests count only with AdmitFirst.
-	Budget *inflight.Budget
+	Budget *capacity.Budget
 }
 
 func (o APIOptions) withDefaults() APIOptions {
@@ -234,7 +232,7 @@ type apiServer struct {
 	metrics *apiMetrics
 	slow    *slowRequests
 	crowd   crowd
-	clocks  *clocks.Callers
+	clocks  *callerClocks
 	// calls and watches count what is under way.
 	calls, watches places
 	// graphs has an element for each graph that is being drawn.
@@ -247,14 +245,14 @@ type apiServer struct {
 func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	opts = opts.withDefaults()
 	s := &apiServer{backend: backend, opts: opts, metrics: newAPIMetrics(opts.Metrics), slow: &slowRequests{limit: opts.SlowRequest, logger: opts.Logger}, graphs: make(chan struct{}, maxGraphs)}
-	s.clocks = clocks.New(opts.Logger)
+	s.clocks = newCallerClocks(opts.Logger)
 	unary := append([]grpc.UnaryServerInterceptor{s.interceptUnary}, opts.Interceptors...)
 	if c := opts.InProcess; c != nil {
 		c.Addr, c.MaxRequest = guard.InProcess{}, MaxRequestBytes
 		c.Admission, c.Unreadable = s.admitEarly, s.countUnreadable
-		direct.Handle(c, spexv1.InstanceService_InitInstance_FullMethodName, s.InitInstance, unary)
-		direct.Handle(c, spexv1.InstanceService_Transition_FullMethodName, s.Transition, unary)
-		direct.Handle(c, spexv1.InstanceService_TransitionBatch_FullMethodName, s.TransitionBatch, unary)
+		HandleDirect(c, spexv1.InstanceService_InitInstance_FullMethodName, s.InitInstance, unary)
+		HandleDirect(c, spexv1.InstanceService_Transition_FullMethodName, s.Transition, unary)
+		HandleDirect(c, spexv1.InstanceService_TransitionBatch_FullMethodName, s.TransitionBatch, unary)
 	}
 	server := countingRegistrar{admitFirst: opts.AdmitFirst, Server: grpc.NewServer(append([]grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(unary...),

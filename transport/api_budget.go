@@ -17,8 +17,8 @@ import (
 
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/wire/capacity"
 	"github.com/spexio/spex/internal/wire/frames"
-	"github.com/spexio/spex/internal/wire/inflight"
 	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -35,7 +35,7 @@ type wireStream interface {
 
 // intake reads the messages of one call, each when the budget has room for it. One goroutine at a time may use it.
 type intake struct {
-	budget *inflight.Budget
+	budget *capacity.Budget
 	// ctx ends with the call.
 	ctx    context.Context
 	stream wireStream
@@ -142,7 +142,7 @@ func (in *intake) take(size int64) error {
 		in.uploaded += size
 		return refusalFor(in.budget.Grow(in.ctx, before, in.uploaded, api.MaxUploadBytes))
 	}
-	if size <= inflight.Small {
+	if size <= capacity.SmallRequest {
 		return nil
 	}
 	ctx, release := context.WithTimeout(in.ctx, maxHold)
@@ -188,7 +188,7 @@ func (r *room) leave() {
 
 // refusalFor returns the error for the client. Its reason tells the client to try again.
 func refusalFor(err error) error {
-	if errors.Is(err, inflight.ErrFull) {
+	if errors.Is(err, capacity.ErrFull) {
 		return &refusal.Error{Reason: typesv1.Reason_REASON_QUEUE_FULL, Message: err.Error(), NotApplied: true}
 	}
 	return err

@@ -13,14 +13,14 @@ import (
 	"google.golang.org/grpc/encoding/gzip"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/wire/capacity"
 	"github.com/spexio/spex/internal/wire/frames"
-	"github.com/spexio/spex/internal/wire/inflight"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // budgetMemory leaves 512 KiB to large requests.
-const budgetMemory = inflight.Share * 512 << 10
+const budgetMemory = capacity.Share * 512 << 10
 
 func encoded(t *testing.T, m proto.Message) []byte {
 	data, err := proto.Marshal(m)
@@ -84,10 +84,10 @@ func TestLargeRequestsShareABudget(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				// A step takes longer than a request waits, so a stream must answer it after the refusal of the next message.
 				backend := &fakeBackend{onCall: func(context.Context) error {
-					time.Sleep(2 * inflight.Patience)
+					time.Sleep(2 * capacity.Patience)
 					return nil
 				}}
-				budget := inflight.New(budgetMemory)
+				budget := capacity.NewBudget(budgetMemory)
 				h := startAPI(t, backend, APIOptions{AdmitFirst: true, Budget: budget})
 				other, release := context.WithCancel(t.Context())
 				defer release()
@@ -103,7 +103,7 @@ func TestLargeRequestsShareABudget(t *testing.T) {
 					t.Errorf("a medium request: %v", err)
 				}
 
-				time.AfterFunc(inflight.Patience/2, release)
+				time.AfterFunc(capacity.Patience/2, release)
 				_, err = sendAll(apiContext(t), h, c.method, c.messages, c.opts...)
 				if err != nil && reasonIn(err) != typesv1.Reason_REASON_DESERIALISATION_FAILED { // the upload is no specification
 					t.Errorf("with room after a second: %v", err)
@@ -117,7 +117,7 @@ func TestLargeRequestsShareABudget(t *testing.T) {
 }
 
 func TestAMessageOfAStreamHasItsRoomUntilItIsAnswered(t *testing.T) {
-	const work = 3 * inflight.Patience
+	const work = 3 * capacity.Patience
 	batch := batchOfKiB(20)
 	var steps []byte
 	for _, step := range batch.Transitions {
@@ -138,7 +138,7 @@ func TestAMessageOfAStreamHasItsRoomUntilItIsAnswered(t *testing.T) {
 					time.Sleep(work)
 					return nil
 				}}
-				budget := inflight.New(inflight.Share * inflight.Medium)
+				budget := capacity.NewBudget(capacity.Share * capacity.MediumRequest)
 				h := startAPI(t, backend, APIOptions{AdmitFirst: true, Budget: budget})
 				desc := &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
 				stream, err := h.conn.NewStream(apiContext(t), desc, c.method, grpc.ForceCodecV2(frames.Codec))
@@ -149,11 +149,11 @@ func TestAMessageOfAStreamHasItsRoomUntilItIsAnswered(t *testing.T) {
 					t.Fatal(err)
 				}
 				synctest.Wait()
-				if err := budget.Take(t.Context(), inflight.Medium); !errors.Is(err, inflight.ErrFull) {
+				if err := budget.Take(t.Context(), capacity.MediumRequest); !errors.Is(err, capacity.ErrFull) {
 					t.Errorf("while the backend works: %v", err)
 				}
 				time.Sleep(work)
-				if err := budget.Take(t.Context(), inflight.Medium); err != nil {
+				if err := budget.Take(t.Context(), capacity.MediumRequest); err != nil {
 					t.Errorf("after the response: %v", err)
 				}
 			})
@@ -163,7 +163,7 @@ func TestAMessageOfAStreamHasItsRoomUntilItIsAnswered(t *testing.T) {
 
 func TestAClientThatReadsNothingLosesItsRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		budget := inflight.New(budgetMemory)
+		budget := capacity.NewBudget(budgetMemory)
 		h := startAPI(t, &fakeBackend{}, APIOptions{AdmitFirst: true, Budget: budget})
 		stream, err := h.instances.TransitionStream(t.Context())
 		if err != nil {
@@ -177,11 +177,11 @@ func TestAClientThatReadsNothingLosesItsRoom(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		if err := budget.Take(t.Context(), inflight.Medium); !errors.Is(err, inflight.ErrFull) {
+		if err := budget.Take(t.Context(), capacity.MediumRequest); !errors.Is(err, capacity.ErrFull) {
 			t.Fatalf("the stream does not hold the room: %v", err)
 		}
 		time.Sleep(maxHold)
-		if err := budget.Take(t.Context(), inflight.Medium); err != nil {
+		if err := budget.Take(t.Context(), capacity.MediumRequest); err != nil {
 			t.Errorf("the stream still holds the room: %v", err)
 		}
 		for err == nil {
@@ -192,7 +192,7 @@ func TestAClientThatReadsNothingLosesItsRoom(t *testing.T) {
 }
 
 func TestARequestBeyondTheLimitIsRefusedForGood(t *testing.T) {
-	h := startAPI(t, &fakeBackend{}, APIOptions{AdmitFirst: true, Budget: inflight.New(budgetMemory)})
+	h := startAPI(t, &fakeBackend{}, APIOptions{AdmitFirst: true, Budget: capacity.NewBudget(budgetMemory)})
 	for _, opts := range [][]grpc.CallOption{nil, {grpc.UseCompressor(gzip.Name)}} {
 		_, err := sendAll(apiContext(t), h, spexv1.InstanceService_TransitionBatch_FullMethodName, [][]byte{make([]byte, MaxRequestBytes+1)}, opts...)
 		if reasonIn(err) != typesv1.Reason_REASON_LIMIT_EXCEEDED {

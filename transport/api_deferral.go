@@ -8,7 +8,7 @@ import (
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/callctx"
-	"github.com/spexio/spex/internal/wire/deferral"
+	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -20,7 +20,7 @@ type deferringBackend interface {
 
 // batchContext returns the context of a batch, which says whether its header lets the steps be deferred.
 func (s *apiServer) batchContext(ctx context.Context) context.Context {
-	if s.opts.DeferSteps && firstHeader(ctx, deferral.Header) == "1" {
+	if s.opts.DeferSteps && firstHeader(ctx, protocol.DeferralHeader) == "1" {
 		return callctx.WithDeferrable(ctx, true)
 	}
 	return ctx

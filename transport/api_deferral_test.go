@@ -7,7 +7,7 @@ import (
 
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/callctx"
-	"github.com/spexio/spex/internal/wire/deferral"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -20,7 +20,7 @@ func TestABatchIsDeferrableIfCallerAndServerAllowIt(t *testing.T) {
 	}{{true, "1", true}, {true, "", false}, {true, "0", false}, {false, "1", false}} {
 		b := &fakeBackend{}
 		h := startAPI(t, b, APIOptions{DeferSteps: c.server})
-		ctx := metadata.AppendToOutgoingContext(apiContext(t), deferral.Header, c.header)
+		ctx := metadata.AppendToOutgoingContext(apiContext(t), protocol.DeferralHeader, c.header)
 		req := &spexv1.TransitionBatchRequest{Brief: true, Transitions: []*spexv1.TransitionRequest{{Id: "i", Action: "go"}}}
 		if _, err := h.instances.TransitionBatch(ctx, req); err != nil {
 			t.Fatal(err)

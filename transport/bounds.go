@@ -5,7 +5,7 @@ import (
 	"net"
 	"sync/atomic"
 
-	"github.com/spexio/spex/internal/wire/connlimit"
+	"github.com/spexio/spex/internal/wire/capacity"
 	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -14,7 +14,7 @@ import (
 const (
 	// MaxConnections is the number of connections of clients. Each takes a file, and a node without files for its
 	// data ends.
-	MaxConnections = connlimit.Max
+	MaxConnections = capacity.MaxConnections
 	// MaxCalls is the number of ordinary calls under way.
 	MaxCalls = 16384
 	// MaxWatches is the number of watches.
@@ -40,5 +40,5 @@ func (p *places) leave() { p.taken.Add(-1) }
 // LimitConnections returns a listener that closes each connection beyond MaxConnections at once, or beyond half
 // of the files that the process may open. Its client then tries another node.
 func LimitConnections(l net.Listener, logger *slog.Logger) net.Listener {
-	return connlimit.New(l, connlimit.GRPC.Limit(), logger)
+	return capacity.LimitListener(l, capacity.GRPC.Limit(), logger)
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/shard/store"
 )
 
 func init() {
-	fsm.Break(broken.Is(broken.DedupeOff), broken.Is(broken.VerdictTwice))
-	fsm.BreakOwnership(broken.Is(broken.OwnershipIgnored))
+	fsm.Break(failpoint.IsBroken(failpoint.DedupeOff), failpoint.IsBroken(failpoint.VerdictTwice))
+	fsm.BreakOwnership(failpoint.IsBroken(failpoint.OwnershipIgnored))
 }
 
 // earlyBy is how long the faulty leader delays entries that it has already acknowledged.

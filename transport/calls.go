@@ -15,7 +15,6 @@ import (
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/sys/workers"
 	"github.com/spexio/spex/internal/wire/callctx"
-	"github.com/spexio/spex/internal/wire/deferral"
 	"github.com/spexio/spex/internal/wire/frames"
 	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/internal/wire/refusal"
@@ -92,7 +91,7 @@ const MaxStreamCalls = 16384
 func (s *apiServer) Calls(stream grpc.BidiStreamingServer[spexv1.CallsRequest, spexv1.CallsResponse]) error {
 	header := metadata.Pairs(protocol.StrictHeader, "1")
 	if s.opts.DeferSteps {
-		header.Set(deferral.Header, "1")
+		header.Set(protocol.DeferralHeader, "1")
 	}
 	if err := stream.SetHeader(header); err != nil {
 		return context.Canceled // the client has ended the stream already, for which gRPC returns an internal error

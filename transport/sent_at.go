@@ -14,7 +14,6 @@ import (
 	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/transport/internal/clocks"
 )
 
 // takeHeaders adds to the steps of a unary request where they came from, and corrects their times if the caller's clock is wrong.
@@ -58,9 +57,9 @@ func (s *apiServer) correction(ctx context.Context, sent time.Time) (c clockCorr
 	return c
 }
 
-func clockOwner(ctx context.Context) clocks.Caller {
+func clockOwner(ctx context.Context) callerClock {
 	host, _, _ := net.SplitHostPort(callctx.Address(ctx)) // callers without a host share the empty one
-	return clocks.Caller{Principal: callctx.Principal(ctx), Host: host}
+	return callerClock{Principal: callctx.Principal(ctx), Host: host}
 }
 
 // correctTimes applies a correction to the steps in a request.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/internal/access"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/wire/certs"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 )
 
 // TestCertCommands: the files fit together, only their owner reads the keys, and nothing is overwritten.
@@ -64,7 +64,7 @@ func TestCertCommands(t *testing.T) {
 			t.Errorf("%s has changed", name)
 		}
 	}
-	if _, err := certs.Load(file("node.crt"), file("node.key")); err == nil {
+	if _, err := tlsfiles.LoadPair(file("node.crt"), file("node.key")); err == nil {
 		t.Error("the certificate of a node signs others")
 	}
 	for _, tt := range []struct {

@@ -16,7 +16,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/internal/watch"
 	"github.com/spexio/spex/internal/report/triage"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -126,11 +126,11 @@ func typeable(found []cobra.Completion) []cobra.Completion {
 	out := found[:0]
 	for _, c := range found {
 		word, about, described := strings.Cut(c, "\t")
-		if word != termtext.Visible(word) {
+		if word != safetext.Visible(word) {
 			continue
 		}
 		if described {
-			c = cobra.CompletionWithDesc(word, termtext.Visible(about))
+			c = cobra.CompletionWithDesc(word, safetext.Visible(about))
 		}
 		out = append(out, c)
 	}

@@ -25,7 +25,6 @@ import (
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/webhook"
 	"github.com/spexio/spex/internal/webhook/digest"
-	"github.com/spexio/spex/internal/webhook/format"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -113,13 +112,13 @@ type depot struct {
 	hook  *httptest.Server
 
 	mu   sync.Mutex // guards told
-	told []format.Message
+	told []webhook.Message
 }
 
 func openDepot(t *testing.T, nodes int) *depot {
 	d := &depot{t: t, dir: t.TempDir()}
 	d.hook = httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		var event struct{ Data format.Message }
+		var event struct{ Data webhook.Message }
 		if err := json.NewDecoder(r.Body).Decode(&event); err == nil {
 			d.mu.Lock()
 			defer d.mu.Unlock()
@@ -136,7 +135,7 @@ func openDepot(t *testing.T, nodes int) *depot {
 func (d *depot) found(nodes, shards int) {
 	d.Cluster = inproc.Start(d.t, inproc.Options{Nodes: nodes, Replicas: nodes, Shards: shards, Loopback: true, Configure: func(_ int, cfg *server.Config) {
 		cfg.HTTPListen, cfg.MetricsListen = "127.0.0.1:0", "127.0.0.1:0"
-		cfg.Notify = webhook.Config{URL: d.hook.URL, Format: format.CloudEvents, Every: time.Hour}
+		cfg.Notify = webhook.Config{URL: d.hook.URL, Format: webhook.CloudEvents, Every: time.Hour}
 	}})
 	d.use([]int{0, 1, 2}[:nodes]...)
 }
@@ -274,7 +273,7 @@ var surfaces = map[string]func(d *depot, row *spexv1.DeviationInfo) (text, want 
 		inproc.Eventually(d.t, "a message about "+row.GetTitle(), func() bool {
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			i := slices.IndexFunc(d.told, func(m format.Message) bool { return m.Deviation == row.GetId() && m.Instance == row.GetLastInstance() })
+			i := slices.IndexFunc(d.told, func(m webhook.Message) bool { return m.Deviation == row.GetId() && m.Instance == row.GetLastInstance() })
 			if i >= 0 {
 				title = d.told[i].Title
 			}

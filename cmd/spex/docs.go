@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra/doc"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 func newDocsCommand(a *cli.App) *cobra.Command {
@@ -48,7 +48,7 @@ func writeReference(a *cli.App, dir string) error {
 		}
 	}
 	for name, page := range pages {
-		if err := atomicfile.WriteFile(filepath.Join(dir, name), page, 0o644); err != nil {
+		if err := safefile.WriteFile(filepath.Join(dir, name), page, 0o644); err != nil {
 			return err
 		}
 	}

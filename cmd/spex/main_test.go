@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 func TestASignalEndsEveryCommand(t *testing.T) {
@@ -42,7 +42,7 @@ func TestASignalEndsEveryCommand(t *testing.T) {
 				if c.slowly {
 					(&cli.App{Stderr: stderr, TakeTime: e.takeTime}).EndsSlowly("storing", nil)
 				}
-				_ = atomicfile.Write(filepath.Join(dir, "out"), 0o600, func(io.Writer) error {
+				_ = safefile.Write(filepath.Join(dir, "out"), 0o600, func(io.Writer) error {
 					interrupt()
 					<-time.After(c.takes)
 					return nil

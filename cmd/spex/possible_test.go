@@ -13,7 +13,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/verdict/missingstep"
-	"github.com/spexio/spex/internal/wire/lost"
+	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -214,7 +214,7 @@ rules:
 	} {
 		d.begin(id)
 		tt.dropped.Id = id
-		if err := d.c.MarkMissing(t.Context(), []*spexv1.MissingStep{lost.Name(tt.dropped)}); err != nil {
+		if err := d.c.MarkMissing(t.Context(), []*spexv1.MissingStep{protocol.NameLostStep(tt.dropped)}); err != nil {
 			t.Fatal(err)
 		}
 		d.step(id, tt.next, d.at(time.Second), client.WithVersion(2), client.WithData(map[string]string{"amount": "12"}))

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 func TestFold(t *testing.T) {
@@ -74,7 +74,7 @@ func TestNamesAreNoMarkup(t *testing.T) {
 	for _, name := range []string{"<img src=x>", "[a](b)", "*a*", "_a_", "a`<b>", "&lt;"} {
 		write("[odd].yaml", "name: flow\ntransitions: [[a, '"+name+"', b]]")
 		out := newShell(nil).mustRun(t, 1, "diff", "[odd].yaml", "plain.yaml", "--format", "markdown")
-		if !strings.Contains(out, termtext.Markdown(name)) {
+		if !strings.Contains(out, safetext.Markdown(name)) {
 			t.Errorf("%s is not named in %s", name, out)
 		}
 		rest := codeSpan.ReplaceAllString(regexp.MustCompile(`\\.`).ReplaceAllString(out, ""), "")

@@ -18,7 +18,6 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/cmd/spex/internal/logs"
 	"github.com/spexio/spex/cmd/spex/internal/model"
-	"github.com/spexio/spex/cmd/spex/internal/notify"
 	"github.com/spexio/spex/cmd/spex/internal/serve"
 	"github.com/spexio/spex/cmd/spex/internal/spec"
 	"github.com/spexio/spex/cmd/spex/internal/watch"
@@ -120,7 +119,7 @@ func commands(a *cli.App) []*cobra.Command {
 		model.NewDeviationsCommand(a),
 		watch.NewCommand(a),
 		cluster.NewCommand(a),
-		notify.NewCommand(a),
+		serve.NewNotifyCommand(a),
 		bench.NewCommand(a),
 		drill.NewCommand(a, watch.NewDeviationReader()),
 		access.NewTokenCommand(a),

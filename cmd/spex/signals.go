@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 // hangups decides what SIGHUP does: it ends a command, unless the command has a use for it.
@@ -49,7 +49,7 @@ func (e *ending) await(ctx context.Context, stderr io.Writer, command func() int
 		go (*say)()
 		return <-status
 	}
-	atomicfile.Abandon()
+	safefile.Abandon()
 	said := make(chan struct{})
 	go func() { // nobody may be reading
 		cli.Println(stderr, "spex: interrupted")

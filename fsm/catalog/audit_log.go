@@ -6,7 +6,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/spexio/spex/fsm/internal/chunks"
+	"github.com/spexio/spex/fsm/internal/segments"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -44,7 +44,7 @@ func changeOf(c *statev1.Change) Change {
 }
 
 // auditLog has the newest changes, the oldest first. A copy of it does not change.
-type auditLog struct{ list chunks.List[Change] }
+type auditLog struct{ list segments.ChunkList[Change] }
 
 // Add appends a change, and drops the oldest one if there are more than MaxChanges.
 func (l *auditLog) Add(c Change) {

@@ -10,8 +10,6 @@ import (
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/provenance"
-	"github.com/spexio/spex/internal/verdict/rounds"
-	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -60,14 +58,14 @@ type Instance struct {
 	Rules *statev1.RuleState
 	// Rows has the keys of the database rows whose steps the instance has had, so that a row which is read again counts once. It also has
 	// the instance's links to other instances.
-	Rows rows.Keys
+	Rows RowKeys
 	// Deviations lists the deviations of which the instance has findings, or is nil. It is replaced, never changed.
 	Deviations *statev1.Involvements
 	// Missing has an entry for each step that is known to have happened, but is not stored.
 	Missing missingstep.Steps
 	// Rounds says in which rounds (numbered periods of a relay's reading) the last steps were delivered from outboxes. After a failover of
 	// an outbox's database, that tells which steps belong to commits that the database has lost.
-	Rounds rounds.Log
+	Rounds missingstep.RoundLog
 	StepReorderingState
 	// InitRequest and InitHash are the id and the hash of the request that began the instance. They are kept as long as the instance lives,
 	// so that a late retry cannot begin it again.
@@ -358,7 +356,7 @@ func (in *Instance) QuietSince(at int64) int64 {
 
 // Novelty says whether the instance has already had the step c. It is for observations that must count only once for each database row,
 // however often the row is read, and goes by the row's key.
-func (in *Instance) Novelty(c *statev1.Step) rows.Novelty {
+func (in *Instance) Novelty(c *statev1.Step) RowNovelty {
 	o := c.GetObservation()
 	return in.Rows.Judge(c.GetAction(), o.GetOnce(), o.GetPast(), in.Adopted)
 }

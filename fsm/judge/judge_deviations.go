@@ -11,7 +11,6 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/conformance"
-	"github.com/spexio/spex/internal/verdict/debt"
 	"github.com/spexio/spex/internal/verdict/deviationsum"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -320,19 +319,19 @@ func (j *Judge) withdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 			LastStoredTime: sv.Overflow.LastStoredTime,
 		}
 		if conformance.Of(sv.ConformanceFacts(o.T, o.Judgement.GetVerdict(), o.Judgement)) == conformance.Forbidden {
-			left.ForbiddenSteps, _ = debt.Net(left.ForbiddenSteps, 1)
+			left.ForbiddenSteps, _ = deviationsum.Net(left.ForbiddenSteps, 1)
 		}
 		sv.Overflow = left
 		return
 	}
 	d := j.deviationFor(sv, DeviatingStep{T: o.T})
 	if consequence {
-		d.Consequences, d.WithdrawnConsequences = debt.Net(d.Consequences, d.WithdrawnConsequences+1)
+		d.Consequences, d.WithdrawnConsequences = deviationsum.Net(d.Consequences, d.WithdrawnConsequences+1)
 		if d.ConsequenceHappened == o.happened() { // the newest consequence is withdrawn, and the time of the one before is unknown
 			d.ConsequenceHappened = min(cmp.Or(d.FirstEvent, d.FirstAt), o.happened())
 		}
 	} else {
-		d.Count, d.Withdrawn = debt.Net(d.Count, d.Withdrawn+1)
+		d.Count, d.Withdrawn = deviationsum.Net(d.Count, d.Withdrawn+1)
 		d.Histogram = d.Histogram.Plus(ledger.CourseOf([]int64{o.StoredAt / int64(time.Minute), -1}))
 		d.RemoveExample(o.Ref)
 	}

@@ -3,7 +3,6 @@ package judge
 import (
 	"slices"
 
-	"github.com/spexio/spex/fsm/internal/chunks"
 	"github.com/spexio/spex/fsm/internal/segments"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -214,7 +213,7 @@ func (in *Instance) NextDigest() HistoryDigest {
 
 // Add extends the digest to cover one more segment, a block of older steps that the store keeps apart. The parameter last is the sequence
 // number of the segment's last step.
-func (d *HistoryDigest) Add(segment *chunks.List[Step], last uint64) {
+func (d *HistoryDigest) Add(segment *segments.ChunkList[Step], last uint64) {
 	for i, st := range segment.Backward() {
 		seq := last - uint64(segment.Len()-1-i)
 		if st.interruptsStay(d.State) {

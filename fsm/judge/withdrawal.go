@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
-	"github.com/spexio/spex/internal/verdict/debt"
+	"github.com/spexio/spex/internal/verdict/deviationsum"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -149,7 +149,7 @@ func (w *findingWithdrawal) correctPassed(was, now []uint64) {
 			c.Passed += uint64(more[i])
 			w.judge.ruleActivityOf(w.version.Key, w.version.Definition.Rules[i].Name).Passed += uint64(more[i])
 		} else if more[i] < 0 {
-			c.Passed, c.PassedWithdrawn = debt.Net(c.Passed, c.PassedWithdrawn+uint64(-more[i]))
+			c.Passed, c.PassedWithdrawn = deviationsum.Net(c.Passed, c.PassedWithdrawn+uint64(-more[i]))
 		}
 	}
 }

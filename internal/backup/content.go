@@ -19,7 +19,6 @@ import (
 	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/verdict/conformance"
-	"github.com/spexio/spex/internal/verdict/debt"
 	"github.com/spexio/spex/internal/verdict/deviationsum"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -327,7 +326,7 @@ func (v *version) deviate(d *statev1.DeviationRecord) {
 	if worse(d, old) {
 		sum.Verdict, sum.Reason, sum.Explanation, sum.Grade = d.GetVerdict(), d.GetReason(), d.GetExplanation(), d.GetGrade()
 	}
-	sum.Count, sum.Withdrawn = debt.Net(old.GetCount()+d.GetCount(), old.GetWithdrawn()+d.GetWithdrawn())
+	sum.Count, sum.Withdrawn = deviationsum.Net(old.GetCount()+d.GetCount(), old.GetWithdrawn()+d.GetWithdrawn())
 	sum.Consequences, sum.RunViolation = deviationsum.Consequences(old.GetConsequences(), d.GetConsequences()), cmp.Or(old.GetRunViolation(), d.GetRunViolation())
 	sum.Consequences, sum.WithdrawnConsequences = deviationsum.Less(sum.Consequences, old.GetWithdrawnConsequences()+d.GetWithdrawnConsequences())
 	sum.Course = ledger.CourseOf(old.GetCourse()).Plus(ledger.CourseOf(d.GetCourse())).Flat()
@@ -461,7 +460,7 @@ func (c *content) count(r *statev1.TallyRecord) {
 			continue
 		}
 		old := sum.Tallies[at]
-		count, withdrawn := debt.Net(old.GetCount()+t.GetCount(), old.GetWithdrawn()+t.GetWithdrawn())
+		count, withdrawn := deviationsum.Net(old.GetCount()+t.GetCount(), old.GetWithdrawn()+t.GetWithdrawn())
 		sum.Tallies[at] = &statev1.Tally{
 			Transition: t.GetTransition(), Count: count, Withdrawn: withdrawn, FirstTime: min(old.GetFirstTime(), t.GetFirstTime()), LastTime: max(old.GetLastTime(), t.GetLastTime()),
 			Minutes: merge(old.GetMinutes(), t.GetMinutes()), Hours: merge(old.GetHours(), t.GetHours()), Incomplete: old.GetIncomplete() || t.GetIncomplete(),

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/storage/snaprecord"
+	"github.com/spexio/spex/internal/storage/snapshot"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -74,7 +74,7 @@ func (i *identifier) digest() (Digest, error) {
 			rec = &statev1.Record{Kind: &statev1.Record_Window{Window: plain}}
 		}
 		var err error
-		if buf, err = snaprecord.Append(buf[:0], rec); err != nil {
+		if buf, err = snapshot.AppendRecord(buf[:0], rec); err != nil {
 			return Digest{}, err
 		}
 		_, _ = h.Write(binary.AppendUvarint(nil, uint64(len(buf))))

@@ -12,7 +12,6 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/node/shardparts"
-	"github.com/spexio/spex/internal/storage/snaprecord"
 	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/testkit/filled"
 	"github.com/spexio/spex/internal/testkit/oldschema"
@@ -25,7 +24,7 @@ func asSent(t *testing.T, records ...*statev1.Record) []byte {
 	var state, sent bytes.Buffer
 	out := snapshot.NewWriter(&state)
 	for _, r := range records {
-		raw, err := snaprecord.Append(nil, r)
+		raw, err := snapshot.AppendRecord(nil, r)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 // Store is where backups are: a directory, or a bucket. Names have slashes. It is safe for concurrent use.
@@ -59,7 +59,7 @@ func (d Dir) Write(_ context.Context, name string, fill func(io.Writer) error) (
 
 // syncDir makes the names in a directory durable, if its file system can sync directories: that of a share perhaps cannot.
 func syncDir(path string) error {
-	err := atomicfile.SyncDir(path)
+	err := safefile.SyncDir(path)
 	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) {
 		return nil
 	}

@@ -9,8 +9,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/text/steptext"
-	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/internal/text/wording"
 )
 
@@ -122,7 +122,7 @@ func (r *Report) WriteText(w io.Writer) error {
 	fmt.Fprintf(&b, "drill of %s, seed %d\n", rounded(r.Duration), r.Seed)
 	if r.Verdict == nil {
 		r.writeDeviations(&b)
-		_, err := io.WriteString(w, termtext.Lines(steptext.Prose(b.String())+"\n"))
+		_, err := io.WriteString(w, safetext.Lines(steptext.Prose(b.String())+"\n"))
 		return err
 	}
 	c := r.Counts
@@ -186,7 +186,7 @@ func (r *Report) WriteText(w io.Writer) error {
 		}
 		fmt.Fprintf(&b, "  %s\n", v)
 	}
-	_, err := io.WriteString(w, termtext.Lines(steptext.Prose(b.String())))
+	_, err := io.WriteString(w, safetext.Lines(steptext.Prose(b.String())))
 	return err
 }
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/text/wording"
 )
 
@@ -88,9 +88,9 @@ func (f Found) summary() string {
 func (f Found) write(b *strings.Builder, describeWait func(Deviation) string) {
 	told := map[string]bool{"": true}
 	line := func(d Deviation, more string) {
-		fmt.Fprintf(b, "  %s  %s/%s  %s#%d  %s%s\n", rounded(d.At), termtext.Visible(d.Namespace), termtext.Visible(d.Spec), termtext.Visible(d.Instance), d.Seq, termtext.Visible(cmp.Or(d.Title, d.What)), more)
+		fmt.Fprintf(b, "  %s  %s/%s  %s#%d  %s%s\n", rounded(d.At), safetext.Visible(d.Namespace), safetext.Visible(d.Spec), safetext.Visible(d.Instance), d.Seq, safetext.Visible(cmp.Or(d.Title, d.What)), more)
 		if !told[d.Why] {
-			fmt.Fprintf(b, "      %s\n", termtext.Visible(d.Why))
+			fmt.Fprintf(b, "      %s\n", safetext.Visible(d.Why))
 			told[d.Why] = true
 		}
 		wait := describeWait(d)

@@ -11,7 +11,6 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/wire/lost"
 	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -65,7 +64,7 @@ func (p *Pipeline) markApart(ctx context.Context, marks []*spexv1.TransitionRequ
 			switch {
 			case errors.Is(err, client.ErrInstanceNotFound):
 			case err == nil, errors.Is(err, client.ErrPermissionDenied): // a token that may not read the instance may still mark it
-				name := lost.Name(mark)
+				name := protocol.NameLostStep(mark)
 				name.RequestId = idOfMark(mark, i, r)
 				known = append(known, name)
 			default:

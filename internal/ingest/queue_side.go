@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/wire/deferral"
+	"github.com/spexio/spex/internal/wire/protocol"
 )
 
 const (
 	// gatherTime is for how long a side lane takes steps, so that the steps of one transaction share its batch.
 	gatherTime = 10 * time.Millisecond
 	// sideLanes is enough for all batches between two ticks.
-	sideLanes = int(deferral.Tick/gatherTime) + 4
+	sideLanes = int(protocol.DeferralTick/gatherTime) + 4
 	// backlogSteps is how many waiting steps are a backlog, which is not deferred.
 	backlogSteps = 512
 )
@@ -27,7 +27,7 @@ type sides struct {
 	// gathering is the lane that takes new instances, or 0. gathered ends its wait early.
 	gathering int
 	gathered  [lanes]signal.Wake
-	permits   [lanes]deferral.Permit
+	permits   [lanes]protocol.DeferralPermit
 	// awaited is how many steps must be done before the side lanes are used again.
 	awaited int64
 }

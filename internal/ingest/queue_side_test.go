@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/wire/deferral"
+	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -31,12 +31,12 @@ func TestNothingWaitsBehindADeferrableBatch(t *testing.T) {
 				q.add(stepsFor(id, 2), &source.Record{})
 				q.hasRoom()
 				underWay = q.gather(t.Context(), hashedLanes+i)
-				if deferral.Use(underWay) == nil || len(q.next(hashedLanes+i, nil)) != 2 {
+				if protocol.UseDeferralPermit(underWay) == nil || len(q.next(hashedLanes+i, nil)) != 2 {
 					t.Fatalf("the steps of %s are in no deferrable batch of their own", id)
 				}
 			}
 			wait(q)
-			if deferral.Use(underWay) != nil {
+			if protocol.UseDeferralPermit(underWay) != nil {
 				t.Errorf("%s waits for a deferrable batch", name)
 			}
 		})

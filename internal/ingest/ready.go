@@ -13,7 +13,6 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/wire/lost"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -241,7 +240,7 @@ func (r *readySteps) markMissing(ctx context.Context, steps []*spexv1.Transition
 	}
 	var names []*spexv1.MissingStep
 	for _, step := range steps {
-		name := lost.Name(step)
+		name := protocol.NameLostStep(step)
 		if step.Begins {
 			name.Action = client.Begin
 			r.countHolds(step.Id, maxHolds) // a hold would end before the repair, so the later steps are kept aside too

@@ -2,7 +2,7 @@ package server
 
 import (
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 // rememberAddresses updates the address book when gossip reports a change, until the server stops.
@@ -36,7 +36,7 @@ func (s *Server) removed(id string) bool {
 // adds to the addresses of --join.
 func (s *Server) openBook() {
 	var err error
-	if s.book, err = gossip.OpenAddressBook(s.cfg.DataDir, atomicfile.Files{}); err != nil {
+	if s.book, err = gossip.OpenAddressBook(s.cfg.DataDir, safefile.Files{}); err != nil {
 		s.log.Warn("cannot read the stored addresses of the other nodes: this node begins a new address book", "error", err)
 	}
 }

@@ -8,8 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/spexio/spex/cluster"
-	"github.com/spexio/spex/internal/wire/connlimit"
-	"github.com/spexio/spex/internal/wire/inflight"
+	"github.com/spexio/spex/internal/wire/capacity"
 	"github.com/spexio/spex/transport"
 )
 
@@ -36,7 +35,7 @@ func (g *gate) check() error {
 
 // serveClients begins to answer clients.
 func (s *Server) serveClients() error {
-	limited := s.admitClients(s.listener, connlimit.GRPC)
+	limited := s.admitClients(s.listener, capacity.GRPC)
 	s.task(func() { _ = s.api.Serve(limited) })
 	s.servePlainAnswer()
 	s.serveMonitors()
@@ -51,7 +50,7 @@ func (s *Server) serveClients() error {
 const apiWorkers = 256
 
 func (s *Server) newAPI() *grpc.Server {
-	s.requests = inflight.New(s.cfg.Memory.TotalBytes)
+	s.requests = capacity.NewBudget(s.cfg.Memory.TotalBytes)
 	opts := transport.APIOptions{
 		Logger: s.log, Metrics: s.cfg.Metrics, Lifecycle: s.lifecycle, Authenticator: s.guard, SlowRequest: s.cfg.SlowRequest, Trace: s.cfg.Tracing.Adopt(),
 		DeferSteps: s.cfg.DeferSteps,

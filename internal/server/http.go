@@ -11,7 +11,7 @@ import (
 
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/server/console"
-	"github.com/spexio/spex/internal/wire/connlimit"
+	"github.com/spexio/spex/internal/wire/capacity"
 	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
 )
@@ -74,7 +74,7 @@ func (f *httpFront) serve(s *Server) (err error) {
 		return fmt.Errorf("connect HTTP to gRPC: %w", err)
 	}
 	s.inProcess.ClientConnInterface = f.conn
-	limited := s.admitClients(f.listener, connlimit.HTTP)
+	limited := s.admitClients(f.listener, capacity.HTTP)
 	api, err := httpapi.New(httpapi.Config{
 		Conn: &s.inProcess, Complete: transport.StatusFromError, Logger: s.log, Pages: console.NewHandler(), Hosts: s.cfg.HTTPHosts, Budget: s.requests,
 		Serving: s.notServing, Crowded: limited.Crowded,

@@ -21,7 +21,7 @@ import (
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/server/metrics"
 	"github.com/spexio/spex/internal/sys/panics"
-	"github.com/spexio/spex/internal/wire/connlimit"
+	"github.com/spexio/spex/internal/wire/capacity"
 	"github.com/spexio/spex/internal/wire/protocol"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
@@ -147,7 +147,7 @@ func (s *Server) serveMonitors() {
 		return
 	}
 	const headers = 5 * time.Second
-	limited := connlimit.New(m.listener, connlimit.Monitors.Limit(), s.log)
+	limited := capacity.LimitListener(m.listener, capacity.Monitors.Limit(), s.log)
 	handler := metrics.NewHandler(metrics.HandlerOptions{
 		Gatherer: m.registry, Ready: s.lifecycle.NotReady, Serving: s.notServing, Profiles: s.cfg.Profiles, Logger: s.log,
 	})

@@ -23,7 +23,7 @@ import (
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/allocated"
 	"github.com/spexio/spex/internal/verdict/ledger"
-	"github.com/spexio/spex/internal/wire/inflight"
+	"github.com/spexio/spex/internal/wire/capacity"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard"
 )
@@ -133,7 +133,7 @@ func TestGRPCAndHTTPShareTheBudgetForLargeRequests(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	padding := strings.Repeat(" ", inflight.Medium)
+	padding := strings.Repeat(" ", capacity.MediumRequest)
 	post := func() int {
 		resp, err := http.Post("http://"+n.server.httpAddress()+"/v1/namespaces/default/specifications", "application/yaml",
 			strings.NewReader("name: s\ntransitions: [[a, b, c]]\n"+padding))

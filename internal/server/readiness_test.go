@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/node/diskspace"
-	"github.com/spexio/spex/internal/wire/certs"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard/store"
 )
@@ -58,7 +58,7 @@ func TestReadyAgainWhenTheShardsOpen(t *testing.T) {
 func TestStatusNamesACertificateThatEnds(t *testing.T) {
 	t.Parallel()
 	files := TLS{Cert: filepath.Join(t.TempDir(), "node.crt"), Key: filepath.Join(t.TempDir(), "node.key")}
-	pair, err := certs.Authority(certs.Request{Now: time.Now(), Life: 5 * time.Minute})
+	pair, err := tlsfiles.NewAuthority(tlsfiles.CertRequest{Now: time.Now(), Life: 5 * time.Minute})
 	if err := errors.Join(err, pair.Write(files.Cert, files.Key)); err != nil {
 		t.Fatal(err)
 	}

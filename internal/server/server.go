@@ -21,8 +21,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/diskspace"
 	"github.com/spexio/spex/internal/sys/panics"
-	"github.com/spexio/spex/internal/wire/direct"
-	"github.com/spexio/spex/internal/wire/inflight"
+	"github.com/spexio/spex/internal/wire/capacity"
 	"github.com/spexio/spex/shard"
 	"github.com/spexio/spex/shard/store"
 	"github.com/spexio/spex/transport"
@@ -44,9 +43,9 @@ type Server struct {
 	listener, peerListener net.Listener
 	http                   *httpFront // nil without HTTPListen
 	// inProcess is how the HTTP front reaches the API.
-	inProcess direct.Conn
+	inProcess transport.DirectConn
 	// requests bounds the bytes of the requests under way, over gRPC and HTTP together.
-	requests  *inflight.Budget
+	requests  *capacity.Budget
 	monitor   *monitor // nil without MetricsListen
 	api, peer *grpc.Server
 	security  security

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/internal/wire/certs"
 	"github.com/spexio/spex/internal/wire/tlsfiles"
 	"github.com/spexio/spex/transport"
 )
@@ -25,7 +24,7 @@ type TLS struct {
 	// authorities of clients' certificates; a client needs none, but one that it sends is verified.
 	Cert, Key, ClientCA string
 	// PeerCert, PeerKey and PeerCA are for the connections between nodes. The certificate must have
-	// the DNS name certs.NodeName of the cluster. Without PeerCert and PeerKey, Cert and Key serve for
+	// the DNS name tlsfiles.NodeName of the cluster. Without PeerCert and PeerKey, Cert and Key serve for
 	// both.
 	PeerCert, PeerKey, PeerCA string
 	// GossipKeys has the keys of gossip; see gossip.ParseKeys.
@@ -126,7 +125,7 @@ func (s *Server) openPeerTLS(t TLS) error {
 	if names.Cert == "" && names.Key == "" {
 		names.Cert, names.Key = t.Cert, t.Key
 	}
-	role := certs.NodeName(s.cfg.ClusterName)
+	role := tlsfiles.NodeName(s.cfg.ClusterName)
 	files, err := s.openFiles(names, tlsfiles.CheckRole(role, time.Now))
 	if err != nil {
 		return fmt.Errorf("--peer-tls-cert, --peer-tls-key and --peer-tls-ca: %w", err)

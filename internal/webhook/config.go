@@ -14,7 +14,6 @@ import (
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/webhook/digest"
-	"github.com/spexio/spex/internal/webhook/format"
 	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -30,7 +29,7 @@ const (
 type Config struct {
 	// URL is the address of the receiver. With the format of Alertmanager it may have several, separated by commas.
 	URL string
-	// Format is one of format.Names.
+	// Format is one of FormatNames.
 	Format string
 	// SecretFile has the secrets that sign the messages, one a line; "" means that messages are not signed. The file is
 	// read again for each message.
@@ -69,8 +68,8 @@ func (c *Config) Check() error {
 			return fmt.Errorf("--notify-console: %w", err)
 		}
 	}
-	if !slices.Contains(format.Names(), c.Format) {
-		return fmt.Errorf("--notify-format %q: use %s", c.Format, strings.Join(format.Names(), ", "))
+	if !slices.Contains(FormatNames(), c.Format) {
+		return fmt.Errorf("--notify-format %q: use %s", c.Format, strings.Join(FormatNames(), ", "))
 	}
 	for _, kind := range c.Kinds {
 		if !slices.Contains(digest.Kinds(), kind) {
@@ -100,7 +99,7 @@ var nextAddress = regexp.MustCompile(`\s*,\s*(\w+://)`)
 
 // addresses returns the addresses in URL.
 func (c *Config) addresses() []string {
-	if c.Format != format.Alertmanager {
+	if c.Format != Alertmanager {
 		return []string{c.URL}
 	}
 	return strings.Split(nextAddress.ReplaceAllString(c.URL, "\n$1"), "\n")
@@ -132,7 +131,7 @@ func (c *Config) now() time.Time {
 }
 
 func (c *Config) rules() digest.Rules {
-	return digest.Rules{Every: c.Every, Kinds: c.Kinds, Namespaces: c.Namespaces, Specs: c.Specs, Resolves: c.Format == format.Alertmanager}
+	return digest.Rules{Every: c.Every, Kinds: c.Kinds, Namespaces: c.Namespaces, Specs: c.Specs, Resolves: c.Format == Alertmanager}
 }
 
 // Decisions says what people have decided about deviations.
@@ -164,7 +163,7 @@ type ruleTitles interface {
 }
 
 // ruleTitle returns the title of the rule of a message, or "". Every sender can read it in the catalog, so no topic keeps it.
-func (c *Config) ruleTitle(m *format.Message) string {
+func (c *Config) ruleTitle(m *Message) string {
 	titles, ok := c.Decisions.(ruleTitles)
 	if !ok || m.Rule == "" {
 		return ""

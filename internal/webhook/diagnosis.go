@@ -8,7 +8,6 @@ import (
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/webhook/digest"
-	"github.com/spexio/spex/internal/webhook/format"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -24,7 +23,7 @@ type deviationName struct{ namespace, id string }
 
 // diagnose returns the diagnosis for a message. If that cannot be had in time, it returns none, and the message goes without.
 // The catalog does not keep the lines, since they quote the values of instances.
-func (s *Sender) diagnose(ctx context.Context, c Cluster, m *format.Message) (lines string) {
+func (s *Sender) diagnose(ctx context.Context, c Cluster, m *Message) (lines string) {
 	if m.Kind == digest.NotChecked {
 		return s.newestCase(ctx, c, m)
 	}
@@ -46,7 +45,7 @@ func (s *Sender) diagnose(ctx context.Context, c Cluster, m *format.Message) (li
 }
 
 // newestCase returns the sentence about the newest case of the possible deviation or the unchecked rule that a message is about, or "".
-func (s *Sender) newestCase(ctx context.Context, c Cluster, m *format.Message) string {
+func (s *Sender) newestCase(ctx context.Context, c Cluster, m *Message) string {
 	from, canAsk := c.(lister)
 	if !canAsk || m.Deviation == "" || m.Source != "" {
 		return ""
@@ -92,7 +91,7 @@ func (known releaseStates) of(ctx context.Context, c Cluster, r *spexv1.Report) 
 
 // listedFindings returns how many settled findings the deviation of a message has, if it is open or back. The digest knows only
 // those of a topic that still goes on.
-func (s *Sender) listedFindings(ctx context.Context, c Cluster, m *format.Message) (n uint64) {
+func (s *Sender) listedFindings(ctx context.Context, c Cluster, m *Message) (n uint64) {
 	if m.Deviation == "" {
 		return 0
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/webhook/digest"
-	"github.com/spexio/spex/internal/webhook/format"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -76,10 +75,10 @@ func TestDroppedStepsInEveryFormat(t *testing.T) {
 			t.Fatalf("the topics are %v", topics)
 		}
 		for name, want := range map[string]string{
-			format.CloudEvents: "spex.not_checked", format.Slack: "*Not everything was checked in the namespace shop*",
-			format.Alertmanager: `"SpexStepsNotChecked","cluster":"","line":"abc"`,
+			CloudEvents: "spex.not_checked", Slack: "*Not everything was checked in the namespace shop*",
+			Alertmanager: `"SpexStepsNotChecked","cluster":"","line":"abc"`,
 		} {
-			var f format.Sender
+			var f Origin
 			body, err := f.Encode(name, f.About(topics[0]), time.Now())
 			const text = "Clients have dropped steps. Send the missing steps. " +
 				"Find the dropped steps in the logs of your services, and send them again. New: 3."

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/webhook/digest"
-	"github.com/spexio/spex/internal/webhook/format"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -32,7 +31,7 @@ func newTill(t *testing.T, cfg Config) *till {
 	c := &till{t: t, now: time.Unix(1e9, 0), read: time.Unix(1e9-1, 0), stopped: true}
 	cfg.URL, cfg.Every, cfg.Decisions, cfg.Now = "http://receiver.test", MaxEvery, c, func() time.Time { return c.now }
 	c.watch = outageWatch{began: c.now, session: &session{
-		Sender: New(cfg, Identity{}, slog.New(slog.DiscardHandler)), format: &format.Sender{Every: cfg.Every},
+		Sender: New(cfg, Identity{}, slog.New(slog.DiscardHandler)), format: &Origin{Every: cfg.Every},
 		digest: digest.New(cfg.rules(), nil), settling: newSettling(nil), alerts: alerts{active: map[alertKey]*activeAlert{}},
 	}}
 	return c
@@ -122,7 +121,7 @@ func TestANewSenderGivesRelaysTimeToReconnect(t *testing.T) {
 }
 
 func TestTheAlertOfAnOutageEndsWithIt(t *testing.T) {
-	c := newTill(t, Config{Format: format.Alertmanager})
+	c := newTill(t, Config{Format: Alertmanager})
 	c.wantWithin(10*time.Minute, tillStopped)
 	alert := c.watch.alerts.active[alertKeyOf(c.watch.digest.State().GetTopics()[0])]
 	if !alert.Ends.After(c.now.Add(time.Hour)) {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/webhook/digest"
-	"github.com/spexio/spex/internal/webhook/format"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -31,7 +30,7 @@ func titlesOfADay(rules digest.Rules) (titles []string) {
 		d.TakeLoss(digest.Loss{Namespace: "default", Line: line, Added: 1}, now)
 		d.Compose(now)
 		for _, topic := range d.Waiting() {
-			titles = append(titles, new(format.Sender).About(topic).Title)
+			titles = append(titles, new(Origin).About(topic).Title)
 			d.Settle(topic.GetMessage().GetNumber())
 		}
 	}
@@ -75,7 +74,7 @@ func TestAMessageHasTheNewestCaseAndTheTopicDoesNot(t *testing.T) {
 		d.TakeLoss(digest.Loss{Namespace: "default", Line: line}, now)
 		d.Compose(now)
 		topic := d.Waiting()[0]
-		m := new(format.Sender).About(topic)
+		m := new(Origin).About(topic)
 		if !strings.HasPrefix(m.Text, want) || strings.Contains(topic.String(), "5023") {
 			t.Errorf("the text is %q, want %q, from the topic %v", m.Text, want, topic)
 		}

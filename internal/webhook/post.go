@@ -14,8 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/text/termtext"
-	"github.com/spexio/spex/internal/webhook/format"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 const (
@@ -60,7 +59,7 @@ func newReceiver(cfg Config) *receiver {
 }
 
 // post sends a message once. A nil error means that an address has accepted it; the others get it with the next resend.
-func (r *receiver) post(ctx context.Context, sender *format.Sender, m *format.Message) error {
+func (r *receiver) post(ctx context.Context, sender *Origin, m *Message) error {
 	body, err := sender.Encode(r.cfg.Format, m, r.cfg.now())
 	if err != nil {
 		return err
@@ -86,7 +85,7 @@ func joinInLine(errs []error) (all error) {
 
 // postAll sends a body to all addresses at the same time, and returns the result of each. After the first success it
 // waits at most patience for the others.
-func (r *receiver) postAll(ctx context.Context, id string, body format.Body, patience time.Duration) []error {
+func (r *receiver) postAll(ctx context.Context, id string, body Body, patience time.Duration) []error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	hurry := sync.OnceValue(func() *time.Timer { return time.AfterFunc(patience, cancel) })
@@ -105,7 +104,7 @@ func (r *receiver) postAll(ctx context.Context, id string, body format.Body, pat
 	return errs
 }
 
-func (r *receiver) postTo(ctx context.Context, address, id string, body format.Body) error {
+func (r *receiver) postTo(ctx context.Context, address, id string, body Body) error {
 	now := r.cfg.now()
 	secrets, err := readSecrets(r.cfg.SecretFile)
 	if err != nil {
@@ -145,7 +144,7 @@ func refusedPost(resp *http.Response, answer []byte, now time.Time) error {
 		f.text += ": Spex follows no redirects, so give --notify-url the address to which it leads"
 		return f
 	}
-	if quoted := strings.TrimSpace(termtext.Visible(strings.ToValidUTF8(string(answer[:min(len(answer), maxQuoted)]), ""))); quoted != "" {
+	if quoted := strings.TrimSpace(safetext.Visible(strings.ToValidUTF8(string(answer[:min(len(answer), maxQuoted)]), ""))); quoted != "" {
 		f.text += ": " + quoted
 	}
 	switch resp.StatusCode {

@@ -11,14 +11,12 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/spexio/spex/internal/webhook/format"
 )
 
 // post sends a test message to a server on this machine.
 func post(t *testing.T, cfg Config) error {
 	t.Helper()
-	f := &format.Sender{ClusterID: "c1", ClusterName: "prod", Every: time.Hour}
+	f := &Origin{ClusterID: "c1", ClusterName: "prod", Every: time.Hour}
 	return newReceiver(cfg).post(t.Context(), f, f.Trial("n1", time.Now()))
 }
 
@@ -35,7 +33,7 @@ func TestPost(t *testing.T) {
 		if err := os.WriteFile(secrets, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := post(t, Config{URL: server.URL + "/hook?key=1", Format: format.CloudEvents, SecretFile: secrets}); err != nil {
+		if err := post(t, Config{URL: server.URL + "/hook?key=1", Format: CloudEvents, SecretFile: secrets}); err != nil {
 			t.Fatal(err)
 		}
 		if got.Method != http.MethodPost || got.URL.String() != "/hook?key=1" || got.Header.Get("Content-Type") != "application/cloudevents+json; charset=utf-8" || !strings.Contains(string(body), `"specversion":"1.0"`) {
@@ -49,7 +47,7 @@ func TestPost(t *testing.T) {
 		t.Fatal(err)
 	}
 	got = nil
-	if err := post(t, Config{URL: server.URL, Format: format.CloudEvents, SecretFile: secrets}); err == nil || got != nil {
+	if err := post(t, Config{URL: server.URL, Format: CloudEvents, SecretFile: secrets}); err == nil || got != nil {
 		t.Errorf("a message without its secret was sent: %v", err)
 	}
 }
@@ -76,11 +74,11 @@ func TestPostStaysWithItsAddress(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	err := post(t, Config{URL: server.URL + "/moved", Format: format.CloudEvents})
+	err := post(t, Config{URL: server.URL + "/moved", Format: CloudEvents})
 	if err == nil || !strings.Contains(err.Error(), "--notify-url") || elsewhere.Load() > 0 {
 		t.Errorf("%v, and the other server was called %d times", err, elsewhere.Load())
 	}
-	if err := post(t, Config{URL: server.URL + "/large", Format: format.CloudEvents}); err == nil || len(err.Error()) > 1000 {
+	if err := post(t, Config{URL: server.URL + "/large", Format: CloudEvents}); err == nil || len(err.Error()) > 1000 {
 		t.Errorf("got %v", err)
 	}
 	server.Close() // waits for the handler
@@ -90,7 +88,7 @@ func TestPostStaysWithItsAddress(t *testing.T) {
 }
 
 func TestConfigCheck(t *testing.T) {
-	good := Config{URL: "https://hooks.test/secret", Format: format.Slack, Every: time.Hour, Kinds: []string{"deviation"}, Console: "https://spex.test"}
+	good := Config{URL: "https://hooks.test/secret", Format: Slack, Every: time.Hour, Kinds: []string{"deviation"}, Console: "https://spex.test"}
 	if err := good.Check(); err != nil {
 		t.Error(err)
 	}

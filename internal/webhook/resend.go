@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/webhook/format"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -40,7 +39,7 @@ func alertKeyOf(t *statev1.Topic) alertKey {
 }
 
 type activeAlert struct {
-	format.Alert
+	Alert
 	// until is when the alert is no longer sent.
 	until time.Time
 	// last is when the newest report of its topic was stored.
@@ -49,7 +48,7 @@ type activeAlert struct {
 
 // trackAlerts brings the alerts up to date with the topics.
 func (w *session) trackAlerts(topics ...*statev1.Topic) {
-	if w.cfg.Format != format.Alertmanager {
+	if w.cfg.Format != Alertmanager {
 		return
 	}
 	for _, t := range topics {
@@ -68,7 +67,7 @@ func (w *session) trackAlerts(topics ...*statev1.Topic) {
 }
 
 // keepDiagnosis gives the diagnosis of a message to its alert. Otherwise the next request with all alerts would remove it.
-func (a *alerts) keepDiagnosis(m *format.Message) {
+func (a *alerts) keepDiagnosis(m *Message) {
 	for _, active := range a.active {
 		if active.Message.Namespace == m.Namespace && active.Message.Deviation == m.Deviation {
 			next := *active.Message // a request may be reading the message
@@ -108,7 +107,7 @@ func (w *session) resend(ctx context.Context, tasks *sync.WaitGroup, now time.Ti
 	}
 	w.alerts.due = now.Add(resendEvery)
 	w.trackAlerts(w.digest.State().GetTopics()...)
-	var list []format.Alert
+	var list []Alert
 	for key, a := range w.alerts.active {
 		if now.Before(a.until) {
 			list = append(list, a.Alert)

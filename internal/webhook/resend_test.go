@@ -11,10 +11,9 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/webhook/format"
 )
 
-var twoAlertmanagers = Config{URL: "http://a.test/secret, http://b.test/secret", Format: format.Alertmanager}
+var twoAlertmanagers = Config{URL: "http://a.test/secret, http://b.test/secret", Format: Alertmanager}
 
 // firing lets a time pass, and counts the alerts of an Alertmanager that has started empty before it.
 func (l *lab) firing(host string, d time.Duration) (firing, resolved int) {
@@ -119,14 +118,14 @@ func TestDeletionResolvesAlerts(t *testing.T) {
 }
 
 func TestAddresses(t *testing.T) {
-	c := Config{URL: "http://u:p,w@a.test/x?y=1,2,https://b.test", Format: format.Alertmanager, Every: time.Hour}
+	c := Config{URL: "http://u:p,w@a.test/x?y=1,2,https://b.test", Format: Alertmanager, Every: time.Hour}
 	if got := c.addresses(); !slices.Equal(got, []string{"http://u:p,w@a.test/x?y=1,2", "https://b.test"}) || c.Check() != nil {
 		t.Errorf("%q, %v", got, c.Check())
 	}
 	if c.URL += ",htp://c.test"; c.Check() == nil {
 		t.Error("a wrong address passes")
 	}
-	if c.Format = format.CloudEvents; len(c.addresses()) != 1 {
+	if c.Format = CloudEvents; len(c.addresses()) != 1 {
 		t.Errorf("another format has the addresses %q", c.addresses())
 	}
 }

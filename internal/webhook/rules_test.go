@@ -14,7 +14,6 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/webhook/digest"
-	"github.com/spexio/spex/internal/webhook/format"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -45,9 +44,9 @@ func acceptingLab(t *testing.T, cfg Config) *lab {
 
 func TestRulesInEveryFormat(t *testing.T) {
 	for name, want := range map[string][]string{
-		format.CloudEvents:  {`60 <= 50 is false.","count":1`, "/order/rule?name=once&version=1", "spex.rule_unchecked", "spex.rule_overdue", "spex.withdrawn", "spex.timeout", `"state":"paid"`},
-		format.Slack:        {"&lt;!here&gt; 60 &lt;= 50 is false.`", "rule once is broken", "could not be checked", "overdue by rule soon", "rule soon is withdrawn", "timeout in paid*", "in paid is withdrawn"},
-		format.Alertmanager: {"60 <= 50 is false.", `"rule":"once"`, `"severity":"info"`, "SpexRuleOverdue", "SpexTimeout"},
+		CloudEvents:  {`60 <= 50 is false.","count":1`, "/order/rule?name=once&version=1", "spex.rule_unchecked", "spex.rule_overdue", "spex.withdrawn", "spex.timeout", `"state":"paid"`},
+		Slack:        {"&lt;!here&gt; 60 &lt;= 50 is false.`", "rule once is broken", "could not be checked", "overdue by rule soon", "rule soon is withdrawn", "timeout in paid*", "in paid is withdrawn"},
+		Alertmanager: {"60 <= 50 is false.", `"rule":"once"`, `"severity":"info"`, "SpexRuleOverdue", "SpexTimeout"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l := acceptingLab(t, Config{Format: name, Console: "http://console.test"})
@@ -115,7 +114,7 @@ func TestAnAlertEndsWhenAllItsFindingsAreWithdrawn(t *testing.T) {
 
 func TestAWhollyWithdrawnTopicIsNotToldAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := acceptingLab(t, Config{Format: format.Slack})
+		l := acceptingLab(t, Config{Format: Slack})
 		told, untold := l.find(rules.Overdue, "soon", "a", ""), l.find(rules.Overdue, "soon", "b", "")
 		told()
 		untold()
@@ -138,7 +137,7 @@ func (describing) RuleTitle(key machine.SpecKey, rule string) string {
 
 func TestTheNextSenderKnowsTheTitleOfARule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := acceptingLab(t, Config{Format: format.Alertmanager, Decisions: describing{}})
+		l := acceptingLab(t, Config{Format: Alertmanager, Decisions: describing{}})
 		l.find(rules.Broken, "once", "a", "")
 		l.change(func() { l.leader = "n2" })
 		time.Sleep(3 * time.Minute)

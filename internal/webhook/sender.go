@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/spexio/spex/internal/webhook/format"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -105,6 +104,6 @@ func (s *Sender) Test(ctx context.Context, clusterID string) (host string, err e
 	return s.cfg.host(), joinInLine(s.receiver.postAll(ctx, m.ID, body, requestTimeout))
 }
 
-func (s *Sender) format(clusterID string) *format.Sender {
-	return &format.Sender{ClusterID: clusterID, ClusterName: s.who.ClusterName, Console: s.cfg.Console, Every: s.cfg.Every}
+func (s *Sender) format(clusterID string) *Origin {
+	return &Origin{ClusterID: clusterID, ClusterName: s.who.ClusterName, Console: s.cfg.Console, Every: s.cfg.Every}
 }

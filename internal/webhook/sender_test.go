@@ -20,7 +20,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/internal/webhook/digest"
-	"github.com/spexio/spex/internal/webhook/format"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -107,7 +106,7 @@ func (l *lab) made() []attempt {
 func (l *lab) run(name string) *Sender { return l.runWith(name, Config{}) }
 
 func (l *lab) runWith(name string, cfg Config) *Sender {
-	cfg.URL, cfg.Format, cfg.Every, cfg.Transport = cmp.Or(cfg.URL, "http://receiver.test/secret"), cmp.Or(cfg.Format, format.CloudEvents), time.Hour, l
+	cfg.URL, cfg.Format, cfg.Every, cfg.Transport = cmp.Or(cfg.URL, "http://receiver.test/secret"), cmp.Or(cfg.Format, CloudEvents), time.Hour, l
 	s := New(cfg, Identity{"prod", name}, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})

@@ -16,7 +16,6 @@ import (
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/storage/notes"
 	"github.com/spexio/spex/internal/webhook/digest"
-	"github.com/spexio/spex/internal/webhook/format"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -36,7 +35,7 @@ const (
 type session struct {
 	*Sender
 	cluster Cluster
-	format  *format.Sender
+	format  *Origin
 	digest  *digest.Digest
 	tries   tries
 	alerts  alerts
@@ -59,7 +58,7 @@ type session struct {
 type result struct {
 	number  uint64
 	err     error
-	message *format.Message
+	message *Message
 }
 
 // lead counts reports and sends messages until this node no longer leads the catalog.

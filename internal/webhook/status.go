@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -49,7 +49,7 @@ func (s *status) accept(now time.Time) {
 func (s *status) fail(now time.Time, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.failure, s.err = now, termtext.Error(err)
+	s.failure, s.err = now, safetext.Error(err)
 	s.failed++
 }
 
@@ -62,7 +62,7 @@ func (s *status) resent(now time.Time, err error) (first bool) {
 		return false
 	}
 	first = s.resendErr == ""
-	s.failure, s.resendErr = now, termtext.Error(err)
+	s.failure, s.resendErr = now, safetext.Error(err)
 	s.failed++
 	return first
 }

@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 const tmpSuffix = ".tmp"
@@ -65,7 +65,7 @@ func createBolt(path string, key, val []byte) (*raftboltdb.BoltStore, error) {
 	if err := os.Rename(tmp, path); err != nil {
 		return nil, err
 	}
-	if err := atomicfile.SyncDir(filepath.Dir(path)); err != nil {
+	if err := safefile.SyncDir(filepath.Dir(path)); err != nil {
 		return nil, err
 	}
 	return openBolt(path)
@@ -89,7 +89,7 @@ func makeDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.SyncDir(filepath.Dir(dir))
+	return safefile.SyncDir(filepath.Dir(dir))
 }
 
 func exists(path string) (bool, error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 // purgedKey has, in the catalog's log file, the index up to which the file has never held an entry.
@@ -56,7 +56,7 @@ func (s *snapshotStore) removeOld(through uint64) error {
 			}
 		}
 	}
-	return atomicfile.SyncDir(dir)
+	return safefile.SyncDir(dir)
 }
 
 // rewriteLog replaces the catalog's log file by a copy of its entries: bbolt does not clear the pages that it frees.
@@ -78,7 +78,7 @@ func (g *Group) rewriteLog(log *boltLog, through uint64) error {
 		if err := log.db.Close(); err != nil { // Windows replaces no open file
 			return err
 		}
-		if err := errors.Join(os.Rename(tmp, path), atomicfile.SyncDir(g.dir)); err != nil {
+		if err := errors.Join(os.Rename(tmp, path), safefile.SyncDir(g.dir)); err != nil {
 			return err
 		}
 		db, err := openBolt(path)

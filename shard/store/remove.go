@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/internal/sys/failpoint"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 // removingSuffix marks the directory of a group that is being removed.
@@ -169,7 +169,7 @@ func (s *Store) finishRemoval(id uint32) error {
 	if err := os.Rename(dir, gone); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	if err := atomicfile.SyncDir(s.groupsDir()); err != nil {
+	if err := safefile.SyncDir(s.groupsDir()); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(gone); err != nil {

@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/sys/hclogslog"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 // The names and the settings of raft.FileSnapshotStore in the group's directory.
@@ -70,7 +70,7 @@ func openSnapshots(g *Group) (*snapshotStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &snapshotStore{g: g, inner: inner, syncDir: atomicfile.SyncDir}
+	s := &snapshotStore{g: g, inner: inner, syncDir: safefile.SyncDir}
 	raw, err := g.values.Get(stableSnapshotKey)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return s, nil

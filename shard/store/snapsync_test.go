@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 // TestALargeSnapshotIsSyncedInPortions: syncs during the write do not change the
@@ -58,7 +58,7 @@ func TestSnapshotIsNamedBeforeItIsRecorded(t *testing.T) {
 			t.Error("the snapshot is recorded already")
 		}
 		synced = filepath.Base(dir)
-		return atomicfile.SyncDir(dir)
+		return safefile.SyncDir(dir)
 	}
 	if id := writeSnapshot(t, g, 10, 3, "payload"); synced != id || s.newest() == nil {
 		t.Errorf("synced is %q, want %q", synced, id)

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spexio/spex/internal/sys/freeport"
+	"github.com/spexio/spex/internal/drill/drillkit"
 	"github.com/spexio/spex/internal/testkit/launch"
 )
 
@@ -74,7 +74,7 @@ type ports struct{ client, peer, gossip, http, metrics []string }
 // newCluster makes the directory of a cluster, and chooses the addresses of its servers.
 func (s *system) newCluster(dir string, servers int) (*cluster, error) {
 	c := &cluster{system: s, dir: dir}
-	free, err := freeport.Addresses(5 * servers)
+	free, err := drillkit.FreeAddresses(5 * servers)
 	if err != nil {
 		return c, err
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/internal/sys/cputime"
+	"github.com/spexio/spex/internal/sys/procstat"
 )
 
 // counters are what the servers have spent since their start.
@@ -52,7 +52,7 @@ func (c *cluster) readCounters(ctx context.Context) (n counters, err error) {
 				n.compacted += value
 			}
 		}
-		used, err := cputime.Of(c.servers[i].Pid())
+		used, err := procstat.ProcessorTime(c.servers[i].Pid())
 		if err != nil {
 			return n, err
 		}

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/sys/cputime"
+	"github.com/spexio/spex/internal/sys/procstat"
 	"github.com/spexio/spex/internal/sys/signal"
 )
 
@@ -259,7 +259,7 @@ func (c *grower) busiest(ctx context.Context, duration time.Duration) (float64, 
 	used := make([]time.Duration, len(c.servers))
 	read := func() error { // the second call leaves the differences
 		for i, s := range c.servers {
-			now, err := cputime.Of(s.Pid())
+			now, err := procstat.ProcessorTime(s.Pid())
 			if err != nil {
 				return err
 			}

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/internal/sys/allocated"
+	"github.com/spexio/spex/internal/sys/procstat"
 )
 
 // ingestInstances is the default of 'spex bench --instances'.
@@ -69,7 +69,7 @@ func (c *cluster) ingestLines(ctx context.Context, args []string, file string, w
 	if err := errors.Join(w.Flush(), f.Sync(), f.Close()); err != nil {
 		return figures{}, err
 	}
-	bytesBefore, err := allocated.Bytes(ctx, c.ports.metrics)
+	bytesBefore, err := procstat.AllocatedBytes(ctx, c.ports.metrics)
 	if err != nil {
 		return figures{}, err
 	}
@@ -90,7 +90,7 @@ func (c *cluster) ingestLines(ctx context.Context, args []string, file string, w
 	}
 	after, err := c.used()
 	found := ingestFigures(steps, took, after-before, cmd.ProcessState)
-	bytes, bytesErr := allocated.Bytes(ctx, c.ports.metrics)
+	bytes, bytesErr := procstat.AllocatedBytes(ctx, c.ports.metrics)
 	found.bytes = (bytes - bytesBefore) / float64(steps)
 	return found, errors.Join(err, bytesErr)
 }

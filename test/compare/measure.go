@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/internal/sys/cputime"
+	"github.com/spexio/spex/internal/sys/procstat"
 	"github.com/spexio/spex/internal/sys/signal"
 )
 
@@ -98,7 +98,7 @@ func (c *cluster) idle(ctx context.Context, duration time.Duration) (cores float
 // used returns the processor time of all servers since their start.
 func (c *cluster) used() (total time.Duration, err error) {
 	for _, s := range c.servers {
-		used, err := cputime.Of(s.Pid())
+		used, err := procstat.ProcessorTime(s.Pid())
 		if err != nil {
 			return 0, err
 		}

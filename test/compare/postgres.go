@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spexio/spex/internal/sys/freeport"
+	"github.com/spexio/spex/internal/drill/drillkit"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/testkit/pgtest"
 )
@@ -53,7 +53,7 @@ func ingestPostgres(ctx context.Context, c *cluster, steps int) (figures, error)
 	if err != nil {
 		return figures{}, err
 	}
-	listen, err := freeport.Addresses(1)
+	listen, err := drillkit.FreeAddresses(1)
 	if err != nil {
 		return figures{}, err
 	}

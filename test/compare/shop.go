@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spexio/spex/internal/sys/cputime"
-	"github.com/spexio/spex/internal/sys/freeport"
+	"github.com/spexio/spex/internal/drill/drillkit"
+	"github.com/spexio/spex/internal/sys/procstat"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/testkit/pgtest"
 )
@@ -117,7 +117,7 @@ func (s *shop) open(ctx context.Context) error {
 }
 
 func (s *shop) follow(ctx context.Context, mapping string) (*follower, error) {
-	listen, err := freeport.Addresses(1)
+	listen, err := drillkit.FreeAddresses(1)
 	if err != nil {
 		return nil, err
 	}
@@ -216,9 +216,9 @@ func (s *shop) turns(ctx context.Context, joined *follower, turns int) error {
 		}
 		for _, i := range []int{turn % 2, 1 - turn%2} {
 			f, began := both[i], time.Now()
-			before, early := cputime.Of(f.Process.Pid)
+			before, early := procstat.ProcessorTime(f.Process.Pid)
 			err := errors.Join(f.Process.Signal(syscall.SIGCONT), awaitMetric(ctx, f.metrics, judgedOK, (turn+1)*shopChanges))
-			after, late := cputime.Of(f.Process.Pid)
+			after, late := procstat.ProcessorTime(f.Process.Pid)
 			rates[i] = append(rates[i], shopChanges/time.Since(began).Seconds())
 			costs[i] = append(costs[i], float64((after-before).Microseconds())/shopChanges)
 			if err = errors.Join(early, err, late, f.Process.Signal(syscall.SIGSTOP)); err != nil {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/drill"
-	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/sys/failpoint"
 )
 
 // testTags are the tags of all builds that are only for tests. Neither tag acts without its environment variable, and each
@@ -25,7 +25,7 @@ const testTags = "failpoints,spexbroken"
 
 // breakCase is a broken promise, the faults under which it shows, and the checks that must find it.
 type breakCase struct {
-	what   broken.Break
+	what   failpoint.Break
 	shards int
 	faults func(*drillRun)
 	// checks are the checks of package drill that must find the break, each of them.
@@ -36,14 +36,14 @@ type breakCase struct {
 
 // breakCases are the rows of the table in docs/contributing/testing.md#broken-on-purpose.
 var breakCases = []breakCase{
-	{broken.AckBeforeCommit, 2, func(r *drillRun) { r.killLeaders(2) }, []string{drill.CheckLost, drill.CheckLinearizable}, true},
-	{broken.DedupeOff, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckTwice, drill.CheckRetry, drill.CheckLinearizable}, false},
-	{broken.MinIndexIgnored, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckBack, drill.CheckIndex}, false},
+	{failpoint.AckBeforeCommit, 2, func(r *drillRun) { r.killLeaders(2) }, []string{drill.CheckLost, drill.CheckLinearizable}, true},
+	{failpoint.DedupeOff, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckTwice, drill.CheckRetry, drill.CheckLinearizable}, false},
+	{failpoint.MinIndexIgnored, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckBack, drill.CheckIndex}, false},
 	// Each shard splits once: at a second split, one that has stored instances of other slots may crash.
-	{broken.OwnershipIgnored, 4, func(r *drillRun) { r.split(8) }, []string{drill.CheckLinearizable}, false},
-	{broken.ReadsUnconfirmed, 1, func(r *drillRun) { r.pauseLeaders(3) }, []string{drill.CheckStale, drill.CheckLinearizable}, false},
-	{broken.TailLost, 2, func(r *drillRun) { r.killAll(1) }, []string{drill.CheckLost, drill.CheckLinearizable}, false},
-	{broken.VerdictTwice, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckVerdictChanged}, false},
+	{failpoint.OwnershipIgnored, 4, func(r *drillRun) { r.split(8) }, []string{drill.CheckLinearizable}, false},
+	{failpoint.ReadsUnconfirmed, 1, func(r *drillRun) { r.pauseLeaders(3) }, []string{drill.CheckStale, drill.CheckLinearizable}, false},
+	{failpoint.TailLost, 2, func(r *drillRun) { r.killAll(1) }, []string{drill.CheckLost, drill.CheckLinearizable}, false},
+	{failpoint.VerdictTwice, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckVerdictChanged}, false},
 }
 
 // TestBrokenBuildsAreCaught: when a build breaks a promise on purpose, the checks for that promise
@@ -82,10 +82,10 @@ func TestALogThatIsCutTooEarlyIsCaught(t *testing.T) {
 		t.Fatal(err)
 	}
 	const instances = 1200 // of 8 kB: enough log for a snapshot, and too few for a checkpoint without it
-	for _, breaks := range []broken.Break{broken.CutBeforeCheckpoint, ""} {
+	for _, breaks := range []failpoint.Break{failpoint.CutBeforeCheckpoint, ""} {
 		s := newServers(t, 1, "--shards", "1", "--replicas", "1", "--instance-cache", "192MiB")
 		nd := s.nodes[0]
-		nd.binary, nd.env = path, []string{broken.Env + "=" + string(breaks)}
+		nd.binary, nd.env = path, []string{failpoint.BrokenEnv + "=" + string(breaks)}
 		s.start(nd)
 		s.awaitReady(nd, time.Minute)
 		applyText(t, s, walkSpec(0))
@@ -142,7 +142,7 @@ func TestOrdinaryBuildCannotBeBroken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantOnlyIn(t, path, broken.Env, string(broken.AckBeforeCommit), "loseTail", "lastSeenLeading", "judgeTwice", "appendEarly", "overwriteVerdict")
+	wantOnlyIn(t, path, failpoint.BrokenEnv, string(failpoint.AckBeforeCommit), "loseTail", "lastSeenLeading", "judgeTwice", "appendEarly", "overwriteVerdict")
 }
 
 // wantOnlyIn checks that a program built with a tag contains all of these words, and that the
@@ -179,7 +179,7 @@ func runDrill(t *testing.T, breaks string, shards int, faults func(*drillRun)) *
 	}
 	s := newServers(t, 3, "--shards", fmt.Sprint(shards))
 	for _, nd := range s.nodes {
-		nd.binary, nd.env = path, []string{broken.Env + "=" + breaks}
+		nd.binary, nd.env = path, []string{failpoint.BrokenEnv + "=" + breaks}
 		s.start(nd)
 	}
 	for _, nd := range s.nodes {
@@ -325,8 +325,8 @@ func TestBrokenTable(t *testing.T) {
 			}
 		}
 	}
-	for _, b := range broken.Breaks() {
-		if b != broken.CutBeforeCheckpoint && outageBreaks[b] == "" && !slices.ContainsFunc(breakCases, func(c breakCase) bool { return c.what == b }) {
+	for _, b := range failpoint.Breaks() {
+		if b != failpoint.CutBeforeCheckpoint && outageBreaks[b] == "" && !slices.ContainsFunc(breakCases, func(c breakCase) bool { return c.what == b }) {
 			t.Errorf("no case of breakCases covers the break %s", b)
 		}
 	}

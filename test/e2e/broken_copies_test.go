@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/sys/failpoint"
 )
 
 // TestOutagesSeeBrokenBuilds: the random schedules of TestRollingOutages, in test/inproc, fail for each fault of copies. They stop at the
@@ -25,7 +25,7 @@ func TestOutagesSeeBrokenBuilds(t *testing.T) {
 	for what, finding := range outageBreaks {
 		t.Run(string(what), func(t *testing.T) {
 			cmd := exec.Command(program, "-test.run=^TestRollingOutages$", "-test.failfast", "-outages.from=1", "-outages.seeds=100", "-outages.serial")
-			cmd.Env = append(os.Environ(), broken.Env+"="+string(what))
+			cmd.Env = append(os.Environ(), failpoint.BrokenEnv+"="+string(what))
 			out, err := cmd.CombinedOutput()
 			if err == nil || !strings.Contains(string(out), finding) {
 				t.Fatalf("%v, want a failure with %q:\n%s", err, finding, out)
@@ -36,7 +36,7 @@ func TestOutagesSeeBrokenBuilds(t *testing.T) {
 }
 
 // outageBreaks has the reason that a shard without a leader must give for each break.
-var outageBreaks = map[broken.Break]string{
-	broken.CopyAwaitsCommit: "was elected, but has no majority to commit with",
-	broken.CopyOverSplit:    "no replica that runs has the data",
+var outageBreaks = map[failpoint.Break]string{
+	failpoint.CopyAwaitsCommit: "was elected, but has no majority to commit with",
+	failpoint.CopyOverSplit:    "no replica that runs has the data",
 }

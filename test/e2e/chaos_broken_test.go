@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/drill"
-	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/sys/failpoint"
 )
 
 // oneWriter is the error that a probe gets when its instance has another sequence number than it expects.
@@ -25,16 +25,16 @@ const oneWriter = "SEQUENCE_MISMATCH"
 // chaosBreaks are the broken promises. Each has the fault under which it shows, and the findings of
 // which at least one must appear.
 var chaosBreaks = []struct {
-	what  broken.Break
+	what  failpoint.Break
 	fault string
 	seen  []string
 }{
-	{broken.AckBeforeCommit, "kill-leader", []string{drill.CheckLost, drill.CheckLinearizable, oneWriter}},
-	{broken.DedupeOff, "kill-one", []string{drill.CheckTwice, drill.CheckRetry, oneWriter}},
-	{broken.ReadsUnconfirmed, "pause-leader", []string{drill.CheckStale, drill.CheckLinearizable}},
-	{broken.TailLost, "kill-all", []string{drill.CheckLost, drill.CheckLinearizable, oneWriter}},
-	{broken.VerdictTwice, "kill-one", []string{drill.CheckVerdictChanged}},
-	{broken.MinIndexIgnored, "pause-leader", []string{drill.CheckBack, drill.CheckIndex}},
+	{failpoint.AckBeforeCommit, "kill-leader", []string{drill.CheckLost, drill.CheckLinearizable, oneWriter}},
+	{failpoint.DedupeOff, "kill-one", []string{drill.CheckTwice, drill.CheckRetry, oneWriter}},
+	{failpoint.ReadsUnconfirmed, "pause-leader", []string{drill.CheckStale, drill.CheckLinearizable}},
+	{failpoint.TailLost, "kill-all", []string{drill.CheckLost, drill.CheckLinearizable, oneWriter}},
+	{failpoint.VerdictTwice, "kill-one", []string{drill.CheckVerdictChanged}},
+	{failpoint.MinIndexIgnored, "pause-leader", []string{drill.CheckBack, drill.CheckIndex}},
 }
 
 // TestChaosFaultIsKnown: TestChaos refuses an unknown fault and lists the known ones.
@@ -91,10 +91,10 @@ func TestChaosSeesBrokenBuilds(t *testing.T) {
 }
 
 // chaosOf runs one seed of TestChaos with the build that can break a promise.
-func chaosOf(path string, what broken.Break, fault string, seed uint64) (string, error) {
+func chaosOf(path string, what failpoint.Break, fault string, seed uint64) (string, error) {
 	cmd := exec.Command("/proc/self/exe", "-test.run=^TestChaos$", "-test.v", "-chaos.seeds=1",
 		fmt.Sprintf("-chaos.seed=%d", seed), "-chaos.fault="+fault)
-	cmd.Env = append(os.Environ(), envBinary+"="+path, broken.Env+"="+string(what))
+	cmd.Env = append(os.Environ(), envBinary+"="+path, failpoint.BrokenEnv+"="+string(what))
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

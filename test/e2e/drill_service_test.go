@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 const (
@@ -71,7 +71,7 @@ func runPayment(queue string) int {
 		if _, err := c.Transition(ctx, order, "pay", "paid"); err != nil {
 			return fail(err)
 		}
-		if err := atomicfile.Write(queue, 0o600, func(w io.Writer) error { _, err := io.WriteString(w, order); return err }); err != nil {
+		if err := safefile.Write(queue, 0o600, func(w io.Writer) error { _, err := io.WriteString(w, order); return err }); err != nil {
 			return fail(err)
 		}
 		wait(50 * time.Millisecond)

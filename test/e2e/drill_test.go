@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/drill"
-	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/sys/panics"
 )
 
@@ -207,7 +207,7 @@ func TestDrillFindsWhatIsBroken(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	env := append(os.Environ(), broken.Env+"="+string(broken.DedupeOff), "TMPDIR="+dir)
+	env := append(os.Environ(), failpoint.BrokenEnv+"="+string(failpoint.DedupeOff), "TMPDIR="+dir)
 	r := startCommand(t, path, env, "drill", "--dev", "--shards", "2", "--groups", "4", "--count", "1", "--faults", "pause", "--hold", "500ms", "--settle", "3s", "-o", "json").wait()
 	report := decode[drillReport](t, r.stdout)
 	var checks []string

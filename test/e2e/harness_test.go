@@ -26,7 +26,6 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/drill"
 	"github.com/spexio/spex/internal/drill/drillkit"
-	"github.com/spexio/spex/internal/sys/freeport"
 	"github.com/spexio/spex/internal/testkit/launch"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
@@ -192,7 +191,7 @@ func newServers(t *testing.T, n int, extra ...string) *servers {
 // freePorts returns free addresses on the loopback interface.
 func freePorts(t *testing.T, n int) []string {
 	t.Helper()
-	addrs, err := freeport.Addresses(n)
+	addrs, err := drillkit.FreeAddresses(n)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/sys/freeport"
+	"github.com/spexio/spex/internal/drill/drillkit"
 	"github.com/spexio/spex/internal/testkit/launch"
 )
 
@@ -119,7 +119,7 @@ func (m *outboxMeasurement) start(args ...string) *launch.Process {
 }
 
 func (m *outboxMeasurement) startSpex() *launch.Process {
-	addrs, err := freeport.Addresses(4)
+	addrs, err := drillkit.FreeAddresses(4)
 	m.must(err)
 	m.spexAddr = addrs[0]
 	spex := m.start("server", "--name", "n1", "--expect", "1", "--data-dir", m.TempDir(),

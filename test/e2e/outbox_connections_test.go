@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/testkit/mysqltest"
-	"github.com/spexio/spex/internal/wire/certs"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 )
 
 // readOutboxAt runs a command that connects as the relay does.
@@ -117,17 +117,17 @@ func TestOutboxWithTheTLSOfMySQL(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir() + "/"
-	write := func(name string, create func(certs.Request) (certs.Pair, error)) certs.Pair {
-		pair, err := create(certs.Request{Name: name, Hosts: []string{"localhost"}, Now: time.Now()})
+	write := func(name string, create func(tlsfiles.CertRequest) (tlsfiles.Pair, error)) tlsfiles.Pair {
+		pair, err := create(tlsfiles.CertRequest{Name: name, Hosts: []string{"localhost"}, Now: time.Now()})
 		if err := errors.Join(err, pair.Write(dir+name+".pem", dir+name+".key")); err != nil {
 			t.Fatal(err)
 		}
 		return pair
 	}
-	ca := write("ca", certs.Authority)
-	write("stranger", certs.Authority)
+	ca := write("ca", tlsfiles.NewAuthority)
+	write("stranger", tlsfiles.NewAuthority)
 	write("client", ca.Client)
-	write("server", func(r certs.Request) (certs.Pair, error) { return ca.Node(r, "shop") })
+	write("server", func(r tlsfiles.CertRequest) (tlsfiles.Pair, error) { return ca.Node(r, "shop") })
 
 	for _, product := range []mysqltest.Product{mysqltest.MariaDB, mysqltest.MySQL} {
 		t.Run(string(product), func(t *testing.T) {

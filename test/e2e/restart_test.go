@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/sys/cputime"
+	"github.com/spexio/spex/internal/sys/procstat"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -52,7 +52,7 @@ func TestRestartWithManyInstances(t *testing.T) {
 		s.start(nd)
 		s.awaitReady(nd, 5*time.Minute)
 		t.Logf("after %s the node serves %v after its start", how, time.Since(begin))
-		if used, err := cputime.Of(nd.Pid()); err != nil {
+		if used, err := procstat.ProcessorTime(nd.Pid()); err != nil {
 			t.Log("NOT TESTED: the work of a start:", err)
 		} else if used > restartLimit {
 			t.Errorf("after %s the node used %v of processor time until it served, want at most %v", how, used, restartLimit)

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/testkit/launch"
-	"github.com/spexio/spex/internal/webhook/format"
+	"github.com/spexio/spex/internal/webhook"
 )
 
 func applyText(t *testing.T, s *servers, text string) {
@@ -238,7 +238,7 @@ func TestDemoNotifiesOfABugThatIsBack(t *testing.T) {
 	t.Parallel()
 	back := make(chan string, 1)
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		var event struct{ Data format.Message }
+		var event struct{ Data webhook.Message }
 		if err := json.NewDecoder(r.Body).Decode(&event); err == nil && event.Data.Back && strings.Contains(event.Data.Title, "ship") {
 			offer(back)(event.Data.Deviation + " " + event.Data.Title)
 		}

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/sys/freeport"
+	"github.com/spexio/spex/internal/drill/drillkit"
 	"github.com/spexio/spex/internal/testkit/launch"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -130,7 +130,7 @@ func levelOf(t *testing.T, address string) int {
 // run starts a server on the data, and returns its addresses for clients and for HTTP when it is ready.
 func run(t *testing.T, program, data string) (client, address string, kill func()) {
 	t.Helper()
-	addrs, err := freeport.Addresses(4)
+	addrs, err := drillkit.FreeAddresses(4)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,14 +11,14 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/wire/deferral"
+	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // soon is far less than a tick, and more than a call takes on the fake clock.
-const soon = deferral.Tick / 5
+const soon = protocol.DeferralTick / 5
 
-func afterTick() { time.Sleep(signal.UntilNext(deferral.Tick) + soon) }
+func afterTick() { time.Sleep(signal.UntilNext(protocol.DeferralTick) + soon) }
 
 // service returns a client whose asynchronous calls use a link to the leader. The first ones check the cluster and the clock instead.
 func (d depot) service(opts client.Options) *client.Client {
@@ -63,7 +63,7 @@ func TestWhatEndsADeferral(t *testing.T) {
 			},
 		} {
 			cl := d.service(client.Options{Async: client.Async{Buffer: 16}})
-			tick := time.Now().Add(signal.UntilNext(deferral.Tick))
+			tick := time.Now().Add(signal.UntilNext(protocol.DeferralTick))
 			d.must(cl.InitAsync(ctx, "parcel", name))
 			if d.storedSoon(name) || cl.AsyncStats().Waiting != 1 {
 				d.Fatalf("%s: the step was not deferred", name)
@@ -117,7 +117,7 @@ func TestDeferredStepsShareAnEntryInTheOrderOfTheirArrival(t *testing.T) {
 func TestWhichBatchesAreDeferred(t *testing.T) {
 	inDepot(t, 3, 0, func(d depot) {
 		d.did("first", time.Now(), "begin")
-		marked := metadata.AppendToOutgoingContext(d.Context(), deferral.Header, "1")
+		marked := metadata.AppendToOutgoingContext(d.Context(), protocol.DeferralHeader, "1")
 		want := func(deferred bool, name string, ctx context.Context, count int, at *timestamppb.Timestamp) {
 			d.Helper()
 			for node := range 3 {
@@ -130,7 +130,7 @@ func TestWhichBatchesAreDeferred(t *testing.T) {
 				began := time.Now()
 				_, err := cl.TransitionBatch(ctx, steps)
 				d.must(err)
-				if took := time.Since(began); took > soon != deferred || took > deferral.Tick {
+				if took := time.Since(began); took > soon != deferred || took > protocol.DeferralTick {
 					d.Errorf("%s, at node %d: the batch took %v", name, node, took)
 				}
 			}
@@ -140,7 +140,7 @@ func TestWhichBatchesAreDeferred(t *testing.T) {
 		want(false, "not marked", d.Context(), 3, now)
 		want(false, "worth an entry", marked, 64, now)
 		want(false, "without event times", marked, 3, nil)
-		short, cancel := context.WithTimeout(marked, deferral.ShortestTimeout)
+		short, cancel := context.WithTimeout(marked, protocol.ShortestDeferralTimeout)
 		defer cancel()
 		want(false, "with a short timeout", short, 3, now)
 	})

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/auth"
-	"github.com/spexio/spex/internal/wire/certs"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -177,7 +177,7 @@ func peerCalls(t *testing.T, c *secured) (calls []anyCall) {
 		t.Fatal(err)
 	}
 	config := c.secrets.TLS()
-	config.Certificates, config.ServerName = []tls.Certificate{pair}, certs.NodeName("inproc")
+	config.Certificates, config.ServerName = []tls.Certificate{pair}, tlsfiles.NodeName("inproc")
 	conn := c.dial(c.Server(0).PeerAddr(), grpc.WithTransportCredentials(credentials.NewTLS(config)))
 	for group := range uint32(2) {
 		target := &peerv1.Target{ClusterId: st.GetClusterId(), Group: group, From: c.Server(1).NodeID(), To: c.Server(0).NodeID()}

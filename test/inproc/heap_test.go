@@ -24,7 +24,6 @@ import (
 	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/webhook"
-	"github.com/spexio/spex/internal/webhook/format"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -84,7 +83,7 @@ func startHeapServer(t *testing.T) *heapServer {
 	h.cluster = Start(t, Options{Nodes: 1, Replicas: 1, Shards: 2, Configure: func(_ int, cfg *server.Config) {
 		cfg.InstanceCacheBytes, cfg.Metrics = 3<<20, h.metrics
 		cfg.Settings = settings.Settings{ReportRetention: 100, RequestWindow: settings.MinRequestWindow}
-		cfg.Notify = webhook.Config{URL: "http://receiver.test/hook", Format: format.CloudEvents, Transport: taken}
+		cfg.Notify = webhook.Config{URL: "http://receiver.test/hook", Format: webhook.CloudEvents, Transport: taken}
 	}})
 	h.main = h.cluster.ClientWith(client.Options{NewRequestID: requestIDOfBubble})
 	h.apply(h.main, "loan", "")

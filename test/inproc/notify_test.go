@@ -19,7 +19,6 @@ import (
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/tally"
 	"github.com/spexio/spex/internal/webhook"
-	"github.com/spexio/spex/internal/webhook/format"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -34,7 +33,7 @@ type receiver struct {
 
 type receivedEvent struct {
 	ID, Type, Subject string
-	Data              format.Message
+	Data              webhook.Message
 	node              int
 }
 
@@ -78,7 +77,7 @@ func (r *receiver) received() []receivedEvent {
 
 func (r *receiver) configure(node int, cfg *server.Config) {
 	cfg.Notify = webhook.Config{
-		URL: "http://receiver.test/hook", Format: format.CloudEvents, Every: time.Minute, Console: "http://console.test", Transport: r.from(node),
+		URL: "http://receiver.test/hook", Format: webhook.CloudEvents, Every: time.Minute, Console: "http://console.test", Transport: r.from(node),
 	}
 }
 
@@ -107,7 +106,7 @@ func testDeviationReachesTheReceiver(t *testing.T) {
 	if e.Type != "com.github.spexio.spex.deviation" || e.Subject != "default/walk" || e.node != c.Leader(0, 0) {
 		t.Errorf("got %+v, and node %d leads", e, c.Leader(0, 0))
 	}
-	if d := e.Data; d.Transition == nil || *d.Transition != (format.Transition{From: "left", Action: "hop", To: "right"}) || d.Count < 1 || d.Instance == "" ||
+	if d := e.Data; d.Transition == nil || *d.Transition != (webhook.Transition{From: "left", Action: "hop", To: "right"}) || d.Count < 1 || d.Instance == "" ||
 		d.Deviation == "" || d.Command != "spex deviations "+d.Deviation || d.Link != "http://console.test/#/deviations/"+d.Deviation {
 		t.Errorf("the message is %+v", d)
 	}
@@ -221,7 +220,7 @@ func testMessagesBlameTheRightStep(t *testing.T) {
 	step(t, cl, "c", "nap", "left")
 	step(t, cl, "d", "toss", "", client.WithAfter("never"))
 	step(t, cl, "nobody", "ping", "right", client.WithAfter("never"))
-	got := map[string]format.Message{}
+	got := map[string]webhook.Message{}
 	time.Sleep(11 * time.Minute) // a step without an instance is held for the default time
 	for _, e := range hook.received() {
 		got[e.Data.Title] = e.Data

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/drill/drillkit"
 	"github.com/spexio/spex/internal/server"
-	"github.com/spexio/spex/internal/sys/freeport"
 	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard"
@@ -25,7 +25,7 @@ import (
 func TestOracleOverHTTP(t *testing.T) {
 	long.Only(t)
 	t.Parallel()
-	addrs, err := freeport.Addresses(1)
+	addrs, err := drillkit.FreeAddresses(1)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
-	"github.com/spexio/spex/internal/wire/certs"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
@@ -39,7 +39,7 @@ func testStrangers(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	request := certs.Request{Name: "stranger", Hosts: []string{"127.0.0.1"}, Now: time.Now()}
+	request := tlsfiles.CertRequest{Name: "stranger", Hosts: []string{"127.0.0.1"}, Now: time.Now()}
 	program, err := ca.Client(request)
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func testStrangers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	own := func(p certs.Pair) credentials.TransportCredentials {
+	own := func(p tlsfiles.Pair) credentials.TransportCredentials {
 		pair, err := tls.X509KeyPair(p.Cert, p.Key)
 		if err != nil {
 			t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
-	"github.com/spexio/spex/internal/wire/certs"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 )
 
 // secrets are the files of a cluster with TLS, in one directory that all nodes share.
@@ -23,7 +23,7 @@ type secrets struct {
 	dir string
 }
 
-func newSecrets(t testing.TB) (*secrets, certs.Pair) {
+func newSecrets(t testing.TB) (*secrets, tlsfiles.Pair) {
 	s := &secrets{t, t.TempDir()}
 	ca := s.authority()
 	s.put("ca.crt", ca.Cert)
@@ -45,9 +45,9 @@ func (s *secrets) put(name string, parts ...[]byte) {
 	}
 }
 
-func (s *secrets) authority() certs.Pair {
+func (s *secrets) authority() tlsfiles.Pair {
 	s.t.Helper()
-	ca, err := certs.Authority(certs.Request{Now: time.Now()})
+	ca, err := tlsfiles.NewAuthority(tlsfiles.CertRequest{Now: time.Now()})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -55,9 +55,9 @@ func (s *secrets) authority() certs.Pair {
 }
 
 // node writes a new certificate for all nodes.
-func (s *secrets) node(ca certs.Pair) {
+func (s *secrets) node(ca tlsfiles.Pair) {
 	s.t.Helper()
-	p, err := ca.Node(certs.Request{Name: "node", Hosts: []string{"127.0.0.1"}, Now: time.Now()}, "inproc")
+	p, err := ca.Node(tlsfiles.CertRequest{Name: "node", Hosts: []string{"127.0.0.1"}, Now: time.Now()}, "inproc")
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/spec/rollout"
 	"github.com/spexio/spex/internal/testkit/reference"
 	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/spec/rollout"
 	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"

@@ -10,7 +10,6 @@ import (
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/allocated"
-	"github.com/spexio/spex/internal/wire/direct"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
@@ -29,7 +28,7 @@ func (a methodAuth) Identify(ctx context.Context, method string) (*guard.Caller,
 
 func startGuarded(t *testing.T) (*harness, *fake) {
 	f := newFake()
-	h := startInMemory(t, f, transport.APIOptions{Authenticator: methodAuth{fake: f}, InProcess: &direct.Conn{}}, httpapi.Config{})
+	h := startInMemory(t, f, transport.APIOptions{Authenticator: methodAuth{fake: f}, InProcess: &transport.DirectConn{}}, httpapi.Config{})
 	h.do("POST", "/v1/namespaces/default/specifications", "#") // the first large request reads the description of the API
 	return h, f
 }

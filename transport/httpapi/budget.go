@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/internal/wire/inflight"
+	"github.com/spexio/spex/internal/wire/capacity"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -37,7 +37,7 @@ func (a *API) takeRoom(ctx context.Context, r *http.Request, body *boundedBody) 
 
 // refusalFor returns the error for the client. Its status tells the client to try again.
 func refusalFor(err error) error {
-	if errors.Is(err, inflight.ErrFull) {
+	if errors.Is(err, capacity.ErrFull) {
 		return statusError(http.StatusTooManyRequests, typesv1.Reason_REASON_QUEUE_FULL, "%v", err)
 	}
 	return err
@@ -46,7 +46,7 @@ func refusalFor(err error) error {
 // lineReader reads the lines of a stream. A long line has room in the budget until the next call of next or close.
 type lineReader struct {
 	ctx    context.Context
-	budget *inflight.Budget
+	budget *capacity.Budget
 	body   *bufio.Reader
 	// timeout bounds the time in which a long line arrives. Then cutOff makes the reads of body fail.
 	timeout time.Duration

@@ -9,13 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spexio/spex/internal/wire/inflight"
+	"github.com/spexio/spex/internal/wire/capacity"
 	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
 )
 
 func TestLargeBodiesShareABudget(t *testing.T) {
-	const memory = inflight.Share * 512 << 10
+	const memory = capacity.Share * 512 << 10
 	const step = `{"id":"x","action":"a"}`
 	const specification = "name: s\ntransitions: [[a, b, c]]\n"
 	padding := strings.Repeat(" ", 300<<10)
@@ -30,7 +30,7 @@ func TestLargeBodiesShareABudget(t *testing.T) {
 		for _, length := range []string{"known", "unknown"} {
 			t.Run(c.name+" of "+length+" length", func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					budget := inflight.New(memory)
+					budget := capacity.NewBudget(memory)
 					h := startInMemory(t, newFake(), transport.APIOptions{}, httpapi.Config{Budget: budget})
 					post := func(text string) int {
 						var body io.Reader = strings.NewReader(text)
@@ -59,7 +59,7 @@ func TestLargeBodiesShareABudget(t *testing.T) {
 					if status := post(c.small); status != http.StatusOK {
 						t.Errorf("a small request: status %d", status)
 					}
-					time.AfterFunc(inflight.Patience/2, release)
+					time.AfterFunc(capacity.Patience/2, release)
 					if status := post(c.large); status != http.StatusOK {
 						t.Errorf("with room after a second: status %d", status)
 					}
@@ -75,7 +75,7 @@ func TestLargeBodiesShareABudget(t *testing.T) {
 
 func TestALineThatStopsArrivingLosesItsRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		budget := inflight.New(inflight.Share * inflight.Medium)
+		budget := capacity.NewBudget(capacity.Share * capacity.MediumRequest)
 		h := startInMemory(t, newFake(), transport.APIOptions{}, httpapi.Config{Budget: budget})
 		conn, err := h.dial()
 		if err != nil {
@@ -83,18 +83,18 @@ func TestALineThatStopsArrivingLosesItsRoom(t *testing.T) {
 		}
 		defer conn.Close()
 		const head = "POST /v1/transitions:stream HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000\r\n\r\n"
-		if _, err := io.WriteString(conn, head+strings.Repeat(" ", 3*inflight.Small)); err != nil {
+		if _, err := io.WriteString(conn, head+strings.Repeat(" ", 3*capacity.SmallRequest)); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if budget.Take(t.Context(), inflight.Medium) == nil {
+		if budget.Take(t.Context(), capacity.MediumRequest) == nil {
 			t.Fatal("the line has no room")
 		}
 		answer, _ := io.ReadAll(conn)
 		if !strings.Contains(string(answer), "a line did not arrive within 1m0s") {
 			t.Errorf("the response is %s", answer)
 		}
-		if err := budget.Take(t.Context(), inflight.Medium); err != nil {
+		if err := budget.Take(t.Context(), capacity.MediumRequest); err != nil {
 			t.Errorf("the room was not given back: %v", err)
 		}
 		time.Sleep(time.Second)

@@ -19,7 +19,7 @@ import (
 
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -187,7 +187,7 @@ func jsonOfYAML(text []byte) ([]byte, error) {
 		return nil, fmt.Errorf("convert the specification from YAML to JSON: %w", err)
 	}
 	out, err := json.Marshal(v)
-	return append(termtext.JSON(out), '\n'), err
+	return append(safetext.JSON(out), '\n'), err
 }
 
 // getModel sends a whole model in one answer.

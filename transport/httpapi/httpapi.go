@@ -22,8 +22,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/spexio/spex/internal/sys/panics"
-	"github.com/spexio/spex/internal/text/termtext"
-	"github.com/spexio/spex/internal/wire/inflight"
+	"github.com/spexio/spex/internal/text/safetext"
+	"github.com/spexio/spex/internal/wire/capacity"
 	gateway "github.com/spexio/spex/proto/gateway/spex/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -83,7 +83,7 @@ type Config struct {
 	MaxBody, MaxUpload, MaxRequests int64
 	BodyTimeout, WriteTimeout       time.Duration
 	// Budget, if set, bounds the bytes of the bodies and lines under way.
-	Budget *inflight.Budget
+	Budget *capacity.Budget
 	// Serving returns why the node should get no requests, and "" when it should. If it is nil, there is no /servingz.
 	Serving func() string
 	// Crowded, if set, reports whether there are so many connections that none may stay idle.
@@ -371,5 +371,5 @@ func writeText(w http.ResponseWriter, code int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(code)
-	_, _ = io.WriteString(w, termtext.Lines(text))
+	_, _ = io.WriteString(w, safetext.Lines(text))
 }

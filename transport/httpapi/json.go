@@ -21,7 +21,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/spexio/spex/internal/auth/guard"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/internal/wire/requestjson"
@@ -48,12 +48,12 @@ func (m jsonLines) Marshal(v any) ([]byte, error) {
 		return out, nil
 	}
 	out, err := m.pb().Marshal(v)
-	return termtext.JSON(out), err
+	return safetext.JSON(out), err
 }
 
 func (m jsonLines) Unmarshal(data []byte, v any) error { return m.pb().Unmarshal(data, v) }
 func (m jsonLines) NewEncoder(w io.Writer) runtime.Encoder {
-	return m.pb().NewEncoder(termtext.JSONWriter(w))
+	return m.pb().NewEncoder(safetext.JSONWriter(w))
 }
 func (jsonLines) ContentType(any) string       { return "application/json" }
 func (jsonLines) StreamContentType(any) string { return "application/x-ndjson" }

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/spexio/spex/internal/sys/panics"
-	"github.com/spexio/spex/internal/wire/inflight"
+	"github.com/spexio/spex/internal/wire/capacity"
 	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/internal/wire/requestjson"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -46,7 +46,7 @@ func (a *API) transitionStream(ctx context.Context, w http.ResponseWriter, r *ht
 		return err
 	}
 	lines := &lineReader{
-		ctx: ctx, budget: a.cfg.Budget, body: bufio.NewReaderSize(r.Body, inflight.Small),
+		ctx: ctx, budget: a.cfg.Budget, body: bufio.NewReaderSize(r.Body, capacity.SmallRequest),
 		timeout: a.cfg.BodyTimeout, cutOff: func() { _ = control.SetReadDeadline(time.Now()) },
 	}
 	sent := make(chan error, 1)
@@ -138,7 +138,7 @@ func sendSteps(stream grpc.BidiStreamingClient[spexv1.TransitionRequest, spexv1.
 		}
 	}
 	switch err := end; {
-	case errors.Is(err, inflight.ErrFull):
+	case errors.Is(err, capacity.ErrFull):
 		return refusalFor(fmt.Errorf("the lines without a result were not applied: %w", err))
 	case errors.Is(err, bufio.ErrTooLong):
 		return invalid("a line has more than %d bytes, which is the limit; this line and all after it were not applied", MaxLine)

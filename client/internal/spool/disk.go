@@ -9,8 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/internal/sys/atomicfile"
-	"github.com/spexio/spex/internal/sys/filelock"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 // spoolPause is how long the writer waits after a failed write.
@@ -51,13 +50,13 @@ func (l *Spool) open() (entries []*Entry, err error) {
 	if err := os.MkdirAll(l.dir, 0o700); err != nil {
 		return nil, err
 	}
-	if err := atomicfile.SyncDir(filepath.Dir(l.dir)); err != nil {
+	if err := safefile.SyncDir(filepath.Dir(l.dir)); err != nil {
 		return nil, err
 	}
-	switch l.lock, err = filelock.Lock(filepath.Join(l.dir, LockName)); {
-	case errors.Is(err, filelock.ErrHeld):
+	switch l.lock, err = safefile.Lock(filepath.Join(l.dir, LockName)); {
+	case errors.Is(err, safefile.ErrLocked):
 		return nil, errDirInUse
-	case errors.Is(err, filelock.ErrUnsupported): // two processes in one directory would send every call twice
+	case errors.Is(err, safefile.ErrNoLocks): // two processes in one directory would send every call twice
 		return nil, fmt.Errorf("%w: leave Async.Dir empty", err)
 	case err != nil:
 		return nil, err
@@ -324,7 +323,7 @@ func (l *Spool) sync() error {
 		}
 	}
 	if d.newName {
-		if err := atomicfile.SyncDir(l.dir); err != nil {
+		if err := safefile.SyncDir(l.dir); err != nil {
 			return err
 		}
 	}

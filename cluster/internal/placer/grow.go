@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/plan"
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -78,7 +78,7 @@ func (p *Placer) grow(ctx context.Context, state plan.State) calm {
 	if shards == 0 {
 		return after
 	}
-	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
+	ctx, cancel := context.WithTimeout(ctx, route.SurveyPatience)
 	defer cancel()
 	if err := p.proposeToCatalog(ctx, &statev1.Command{Kind: &statev1.Command_SetShards{SetShards: &statev1.SetShards{Shards: shards}}}); err != nil {
 		p.node.Log.Warn("could not ask for more shards; the node tries again", "shards", shards, "error", err)

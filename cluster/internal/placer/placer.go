@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/plan"
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/wire/refusal"
@@ -39,7 +39,7 @@ type Node struct {
 	// Propose proposes a command to the catalog if this node leads it, and Await waits for a state of the catalog.
 	Propose func(context.Context, *statev1.Command) (*peerv1.ProposeResponse, error)
 	Await   func(ctx context.Context, cond func() (done bool, err error)) error
-	Asker   *survey.Asker
+	Asker   *route.Surveyor
 	// ChangeMembership sends a change to one node, which may be this one.
 	ChangeMembership func(ctx context.Context, to string, req *peerv1.ChangeMembershipRequest) error
 }
@@ -78,7 +78,7 @@ func (p *Placer) Round(ctx context.Context, term uint64) (split bool) {
 		p.remember(memory{})
 		p.led = term
 	}
-	look, cancel := context.WithTimeout(ctx, 2*survey.Patience)
+	look, cancel := context.WithTimeout(ctx, 2*route.SurveyPatience)
 	state, _, seen := p.gatherState(look)
 	cancel()
 	p.transfers.judge(state.Groups, time.Now())

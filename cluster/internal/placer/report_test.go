@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/catalogtest"
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm/catalog"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -25,7 +25,7 @@ func TestAskingForThePlanDisturbsNothing(t *testing.T) {
 		p := New(Node{
 			Self: &statev1.Node{Id: "a"}, Log: slog.New(slog.DiscardHandler), Catalog: catalog, Commit: time.Millisecond,
 			Leading: func() (uint64, bool) { return 1, true },
-			Asker: &survey.Asker{ID: "a", Catalog: catalog, Local: func(context.Context, *peerv1.StatusRequest) *peerv1.StatusResponse {
+			Asker: &route.Surveyor{ID: "a", Catalog: catalog, Local: func(context.Context, *peerv1.StatusRequest) *peerv1.StatusResponse {
 				applied++
 				resp := &peerv1.StatusResponse{}
 				for group := range uint32(2) {

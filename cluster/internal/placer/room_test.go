@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cluster/internal/plan"
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
@@ -19,12 +19,12 @@ func TestRoomForReplicas(t *testing.T) {
 		}
 		return groups
 	}
-	big := survey.Replicas{{Node: "n1", Group: 1}: {Instances: 1_600_000}}
+	big := route.Replicas{{Node: "n1", Group: 1}: {Instances: 1_600_000}}
 	tests := []struct {
 		name    string
 		answer  *peerv1.StatusResponse
 		groups  []plan.Group
-		facts   survey.Replicas
+		facts   route.Replicas
 		crowded bool
 		most    int
 	}{
@@ -34,7 +34,7 @@ func TestRoomForReplicas(t *testing.T) {
 		{"too small for a large shard", &peerv1.StatusResponse{RoomBytes: 3000 * mib, CapacityBytes: 9000 * mib}, shards("n3"), big, true, 0},
 		{"large", &peerv1.StatusResponse{RoomBytes: 9000 * mib, CapacityBytes: 9000 * mib}, shards("n3"), big, false, 2},
 		{"too small for large instances", &peerv1.StatusResponse{RoomBytes: 9000 * mib, CapacityBytes: 9000 * mib}, shards("n3"),
-			survey.Replicas{{Node: "n1", Group: 1}: {Instances: 1000, StateBytes: 3000 * mib}}, true, 0},
+			route.Replicas{{Node: "n1", Group: 1}: {Instances: 1000, StateBytes: 3000 * mib}}, true, 0},
 		{"not watched", &peerv1.StatusResponse{}, nil, nil, false, 0},
 		{"silent", nil, nil, nil, false, 0},
 	}

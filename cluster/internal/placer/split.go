@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/cluster/internal/plan"
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/sys/failpoint"
@@ -51,7 +51,7 @@ func splitObstacle(state plan.State, g plan.Group, seen memory) (node, why strin
 	}
 	lead := seen.facts.Of(g.Leader, g.ID)
 	for _, r := range g.Replicas {
-		switch l := survey.Laggard(lead, seen.facts.Of(r.Node, g.ID), r.Node); {
+		switch l := route.Laggard(lead, seen.facts.Of(r.Node, g.ID), r.Node); {
 		case !r.Reachable:
 			return r.Node, "is away: start it, or replace it if it is lost"
 		case seen.outdated[r.Node]:

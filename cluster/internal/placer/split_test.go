@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cluster/internal/plan"
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/sys/filesys"
@@ -42,7 +42,7 @@ func TestWhatASplitWaitsFor(t *testing.T) {
 		f := facts{&state.Nodes[0], &state.Groups[0], &peerv1.GroupStatus{}, &peerv1.GroupStatus{StateBytes: size}, &peerv1.GroupStatus{StateBytes: size}, map[string]bool{}, map[string]filesys.Limit{"n1": 140}}
 		change(f)
 		seen := memory{
-			facts: survey.Replicas{{Node: "n2", Group: 1}: f.lead, {Node: "n1", Group: 1}: f.own, {Node: "n1", Group: 2}: f.neighbor},
+			facts: route.Replicas{{Node: "n2", Group: 1}: f.lead, {Node: "n1", Group: 1}: f.own, {Node: "n1", Group: 2}: f.neighbor},
 			room:  map[string]uint64{"n1": splitBytes(size)}, outdated: f.outdated, files: f.files,
 		}
 		due, wait := nextSplit(catalog.Layout{Slots: []machine.Slots{{End: 10000}, {First: 10000, End: 16384}}, Wanted: 3}, state, seen)

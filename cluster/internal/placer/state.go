@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/plan"
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/filesys"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -29,7 +29,7 @@ type memory struct {
 	heard map[string]time.Time
 	// caught has the replicas that keep up with their leader, each with the time since when
 	// it has done so.
-	caught map[survey.Key]time.Time
+	caught map[route.ReplicaKey]time.Time
 	// marks has, by group, how far the leader had applied its log in earlier rounds.
 	marks map[uint32]groupMarks
 	// short states whether a node was short of disk space when it last answered. It has
@@ -43,7 +43,7 @@ type memory struct {
 	// splitWait is what the next split waits for, if anything.
 	splitWait plan.Waiting
 	// facts is what the replicas have said, and room how many bytes each node that watches its disk may still use.
-	facts survey.Replicas
+	facts route.Replicas
 	room  map[string]uint64
 	// files has the limits of open files, as far as nodes have told them.
 	files map[string]filesys.Limit
@@ -53,7 +53,7 @@ type memory struct {
 
 func newMemory() memory {
 	return memory{
-		heard: map[string]time.Time{}, caught: map[survey.Key]time.Time{}, marks: map[uint32]groupMarks{}, short: map[string]bool{},
+		heard: map[string]time.Time{}, caught: map[route.ReplicaKey]time.Time{}, marks: map[uint32]groupMarks{}, short: map[string]bool{},
 		full: map[string]time.Time{}, room: map[string]uint64{}, files: map[string]filesys.Limit{}, outdated: map[string]bool{},
 	}
 }
@@ -104,7 +104,7 @@ func (p *Placer) gatherState(ctx context.Context) (plan.State, []plan.Change, me
 	maps.Copy(begun, p.running)
 	p.mu.Unlock()
 
-	v.now, v.facts = time.Now(), survey.ByReplica(nodes, answers)
+	v.now, v.facts = time.Now(), route.ByReplica(nodes, answers)
 	v.after.facts = v.facts
 	catalog := p.node.Catalog
 	placing := catalog.Placing()
@@ -160,7 +160,7 @@ type clusterView struct {
 	settleTime    time.Duration
 	before, after memory
 	ids           []string
-	facts         survey.Replicas
+	facts         route.Replicas
 }
 
 // node describes a node to the planner. Only the node's own answers count: gossip that
@@ -209,7 +209,7 @@ func ShortOfSpace(s *typesv1.Space) bool { return s.GetLevel() > typesv1.SpaceLe
 
 // group describes a group to the planner, based on the answer of the group's leader.
 func (v *clusterView) group(g plan.Group) plan.Group {
-	leader, lead := survey.NewestLeader(g.ID, v.ids, v.facts)
+	leader, lead := route.NewestLeader(g.ID, v.ids, v.facts)
 	if lead == nil {
 		return g
 	}
@@ -219,10 +219,10 @@ func (v *clusterView) group(g plan.Group) plan.Group {
 	g.Busy = g.Busy || !lead.GetSettled()
 	ripe := v.markLeader(g.ID, leader, lead)
 	add := func(id string, voter bool) {
-		key := survey.Key{Node: id, Group: g.ID}
+		key := route.ReplicaKey{Node: id, Group: g.ID}
 		s := v.facts[key]
-		r := plan.Replica{Node: id, Voter: voter, Reachable: survey.TakesPart(s), Applied: s.GetAppliedIndex()}
-		if r.Reachable && (id == leader || survey.Follows(s, leader, lead)) && r.Applied >= ripe {
+		r := plan.Replica{Node: id, Voter: voter, Reachable: route.TakesPart(s), Applied: s.GetAppliedIndex()}
+		if r.Reachable && (id == leader || route.Follows(s, leader, lead)) && r.Applied >= ripe {
 			since, ok := v.before.caught[key]
 			if !ok {
 				since = v.now
@@ -263,8 +263,8 @@ func (m memory) stuckReplicas(state plan.State) (list []plan.Waiting) {
 		lead := m.facts.Of(g.Leader, g.ID)
 		for _, r := range g.Replicas {
 			node, own := r.Node, m.facts.Of(r.Node, g.ID)
-			if l := survey.Laggard(lead, own, node); l.GetStuck() && survey.TakesPart(own) {
-				why := fmt.Sprintf("%s on %s cannot catch up: %s", survey.ListGroups([]uint32{g.ID}), labelIn(state, node), l.GetWhy())
+			if l := route.Laggard(lead, own, node); l.GetStuck() && route.TakesPart(own) {
+				why := fmt.Sprintf("%s on %s cannot catch up: %s", route.ListGroups([]uint32{g.ID}), labelIn(state, node), l.GetWhy())
 				list = append(list, plan.Waiting{Group: g.ID, Node: node, Why: why})
 			}
 		}
@@ -278,7 +278,7 @@ func labelIn(state plan.State, id string) string {
 	for _, n := range state.Nodes {
 		names[n.ID] = n.Name
 	}
-	return survey.Label(names, id)
+	return route.Label(names, id)
 }
 
 // NodeState translates a node's state in the catalog for the planner. A node that an

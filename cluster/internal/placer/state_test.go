@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/plan"
-	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/cluster/internal/route"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -44,7 +44,7 @@ func TestFollowerKeepsUp(t *testing.T) {
 						l := &clusterView{
 							asked: begin.Add(at), now: begin.Add(at + time.Millisecond), settleTime: 2 * commit,
 							before: m, after: newMemory(),
-							ids: []string{"a", "b", "c"}, facts: survey.Replicas{
+							ids: []string{"a", "b", "c"}, facts: route.Replicas{
 								{Node: "a", Group: 1}: status(true, log.applied(at, true)),
 								{Node: "b", Group: 1}: status(false, log.applied(at, false)),
 								{Node: "c", Group: 1}: status(false, log.applied(max(0, at-10*time.Second), false)-1),

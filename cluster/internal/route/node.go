@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -21,7 +20,7 @@ type Node struct {
 	Catalog *catalog.Catalog
 	Refresh func(context.Context) error
 	Hints   *gossip.LeaderHints
-	Asker   *survey.Asker
+	Asker   *Surveyor
 	// Group returns a group that is open on this node.
 	Group func(id uint32) (g Group, open bool)
 	// Holds reports whether this node can serve requests about a shard. Serve does so, or returns the error of NotHere.

@@ -8,9 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/internal/node/api"
-	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/refusal"
@@ -241,7 +239,7 @@ func endedByContext(err error) bool {
 // exhausted returns the error for a request that found no leader in time. The parameter
 // certain is true if no attempt can have been applied.
 func (r *Router) exhausted(group uint32, last error, certain bool) error {
-	e := refusal.Errorf(typesv1.Reason_REASON_NO_LEADER, "no leader of %s answered in time", survey.ListGroups([]uint32{group}))
+	e := refusal.Errorf(typesv1.Reason_REASON_NO_LEADER, "no leader of %s answered in time", ListGroups([]uint32{group}))
 	e.Shard = group
 	if !certain {
 		e.Reason, e.NotApplied = typesv1.Reason_REASON_UNAVAILABLE, false
@@ -401,7 +399,7 @@ func (r *Router) read(ctx context.Context, id uint32, stale bool, req *peerv1.Fo
 	if stale {
 		return r.onReplica(ctx, id, req)
 	}
-	if broken.Enabled {
+	if failpoint.BreaksEnabled {
 		open, _ := r.node.Group(id)
 		if g, ok := open.(*shard.Group); ok && shard.LedLately(g) {
 			return r.node.Serve(ctx, id, req)

@@ -2,8 +2,6 @@ package route
 
 import (
 	"context"
-
-	"github.com/spexio/spex/cluster/internal/survey"
 )
 
 // successor waits until a node other than the one asked leads a shard, and returns this new
@@ -18,9 +16,9 @@ func (r *Router) successor(ctx context.Context, shard uint32, asked string, hear
 		}
 		replicas := r.replicasOf(shard)
 		round, cancel := context.WithTimeout(ctx, pause)
-		said := r.node.Asker.Members(round, shard, replicas, func(survey.Replicas) bool { return false })
+		said := r.node.Asker.Members(round, shard, replicas, func(Replicas) bool { return false })
 		cancel()
-		if leader, _ := survey.NewestLeader(shard, replicas, said); leader != "" && leader != asked {
+		if leader, _ := NewestLeader(shard, replicas, said); leader != "" && leader != asked {
 			return leader
 		}
 	}

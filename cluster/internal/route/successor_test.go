@@ -12,7 +12,6 @@ import (
 
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/cluster/internal/catalogtest"
-	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/signal"
@@ -28,7 +27,7 @@ func routerOfA(t *testing.T, peers *reachPeers, placed ...string) *Router {
 	catalogtest.Form(t, catalog, placed...)
 	return New(Node{
 		ID: "a", Budget: 5 * time.Second, Catalog: catalog, Hints: gossip.NewLeaderHints(),
-		Asker: &survey.Asker{ID: "a", Catalog: catalog, Remote: peers.Status,
+		Asker: &Surveyor{ID: "a", Catalog: catalog, Remote: peers.Status,
 			Local: func(context.Context, *peerv1.StatusRequest) *peerv1.StatusResponse { return &peerv1.StatusResponse{} }},
 		Group:  func(uint32) (Group, bool) { return nil, false },
 		Jitter: func(d time.Duration) time.Duration { return d },

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/spexio/spex/fsm/internal/chunks"
 	"github.com/spexio/spex/fsm/internal/requests"
+	"github.com/spexio/spex/fsm/internal/segments"
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/storage/kv"
@@ -239,8 +239,8 @@ func (sr *SegmentReader) unpack(id SegmentID, read func(*RecordDecoder) int) (er
 }
 
 // steps reads and unpacks the segment of the record's history that has the given number.
-func (sr *SegmentReader) steps(number int) chunks.List[judge.Step] {
-	codec, h := RecordCodec{Names: sr.names}, segmentHistory(chunks.List[judge.Step]{})
+func (sr *SegmentReader) steps(number int) segments.ChunkList[judge.Step] {
+	codec, h := RecordCodec{Names: sr.names}, segmentHistory(segments.ChunkList[judge.Step]{})
 	sr.must(sr.unpack(SegmentID{StepList, number}, func(d *RecordDecoder) int {
 		codec.unpackHistory(d, &h, 0)
 		return h.Len()
@@ -249,7 +249,7 @@ func (sr *SegmentReader) steps(number int) chunks.List[judge.Step] {
 }
 
 // requests reads and unpacks the segment of the record's request window that has the given number.
-func (sr *SegmentReader) requests(number int) (segment chunks.List[requests.Request]) {
+func (sr *SegmentReader) requests(number int) (segment segments.ChunkList[requests.Request]) {
 	sr.must(sr.unpack(SegmentID{RequestList, number}, func(d *RecordDecoder) int {
 		n := d.count()
 		segment.Grow(n)

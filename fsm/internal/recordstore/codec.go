@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
-	"github.com/spexio/spex/internal/verdict/rounds"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/wire/codec"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -498,7 +498,7 @@ func unpackTail(d *RecordDecoder, r *judge.InstanceRecord, flags byte) {
 		if r.SetEarlierVersions(rest.GetEarlier()); r.Live != nil {
 			r.Live.Rows.Record, r.Live.StepReorderingState = rest.GetRows(), RestoreOrderState(rest.GetOrder())
 			r.Live.Deviations = rest.GetInvolved()
-			r.Live.Rounds = rounds.Log(rest.GetRounds())
+			r.Live.Rounds = missingstep.RoundLog(rest.GetRounds())
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	xxhash "github.com/cespare/xxhash/v2"
 
-	"github.com/spexio/spex/fsm/internal/chunks"
 	"github.com/spexio/spex/fsm/internal/requests"
 	"github.com/spexio/spex/fsm/internal/segments"
 	"github.com/spexio/spex/fsm/judge"
@@ -64,12 +63,12 @@ func (c *RecordCodec) Cut(r *judge.InstanceRecord, by SegmentSizeLimits, packed 
 	rest, in := *r, *r.Live
 	rest.Live = &in
 	o := segmentDirectory{digest: in.NextDigest()}
-	o.extents[StepList], in.History.Steps = in.History.Steps.Cut(by.Length, by.MinInHead, func(number int, segment *chunks.List[judge.Step]) {
+	o.extents[StepList], in.History.Steps = in.History.Steps.Cut(by.Length, by.MinInHead, func(number int, segment *segments.ChunkList[judge.Step]) {
 		packed[SegmentID{StepList, number}] = c.packSteps(r.Key, number, segment)
 		o.digest.Add(segment, lastOfSegment(&r.Live.History, number, segment.Len()))
 	})
 	in.History.First += uint64(o.extents[StepList].Elements)
-	o.extents[RequestList], o.fingerprints, rest.Window = r.Window.Cut(by.Length, by.MinInHead, func(number int, segment *chunks.List[requests.Request]) {
+	o.extents[RequestList], o.fingerprints, rest.Window = r.Window.Cut(by.Length, by.MinInHead, func(number int, segment *segments.ChunkList[requests.Request]) {
 		packed[SegmentID{RequestList, number}] = c.packRequests(r.Key, number, segment)
 	})
 	first := o.extents[RequestList].First()
@@ -144,17 +143,17 @@ func lastOfSegment(h *judge.StepHistory, number, length int) uint64 {
 // segmentHistory wraps the steps of a segment in a history, for packing and unpacking. A forbidden step may refer to its origin, the
 // earlier step that explains it, and a packed history leaves out the transition of an origin that it has itself. The sequence numbers of
 // this history lie above all real ones, so it has no origin, and the segment spells out each such transition.
-func segmentHistory(segment chunks.List[judge.Step]) judge.StepHistory {
+func segmentHistory(segment segments.ChunkList[judge.Step]) judge.StepHistory {
 	return judge.StepHistory{First: math.MaxInt64, Steps: segments.Of(segment)}
 }
 
-func (c *RecordCodec) packSteps(key machine.Key, number int, segment *chunks.List[judge.Step]) string {
+func (c *RecordCodec) packSteps(key machine.Key, number int, segment *segments.ChunkList[judge.Step]) string {
 	h := segmentHistory(*segment)
 	c.buf = packHistory(c.buf[:0], &h, 0)
 	return c.finishSegment(key, SegmentID{StepList, number})
 }
 
-func (c *RecordCodec) packRequests(key machine.Key, number int, segment *chunks.List[requests.Request]) string {
+func (c *RecordCodec) packRequests(key machine.Key, number int, segment *segments.ChunkList[requests.Request]) string {
 	list := segments.Of(*segment)
 	c.buf = packRequests(c.buf[:0], &list, &judge.InstanceRecord{})
 	return c.finishSegment(key, SegmentID{RequestList, number})

@@ -3,7 +3,7 @@ package recordstore
 import (
 	"slices"
 
-	"github.com/spexio/spex/internal/storage/kv/reserve"
+	"github.com/spexio/spex/internal/storage/kv"
 )
 
 // Below feature.Pieces, as during an upgrade, long records are not cut into segments, so a record may be too large for the cache. Only then
@@ -20,7 +20,7 @@ const minBorrowed, alwaysBorrowed = 64 << 10, 1 << 20
 // oversizedOpenRecords tracks the records that are too large for the cache, and stay open in memory that the shard has borrowed from a
 // reserve of its node. That happens only below feature.Pieces, when long records are not cut into segments.
 type oversizedOpenRecords struct {
-	Loan    *reserve.Loan
+	Loan    *kv.Loan
 	records []*CacheEntry
 	// bytes is the whole memory of these records while they are open. It does not count against the cache's limit, since the shard borrows
 	// it from a pool that all shards of the node share.

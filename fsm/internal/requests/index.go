@@ -5,7 +5,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/spexio/spex/fsm/internal/chunks"
+	"github.com/spexio/spex/fsm/internal/segments"
 )
 
 // index finds the requests of a window by their ids, in a time that does not depend on their number. It is a hash table with open
@@ -30,7 +30,7 @@ const indexedFrom = 9
 func tagOf(hash uint64) uint32 { return (uint32(hash>>48) | 1) << 16 }
 
 // newIndex returns a hash table of the ids in entries, which are the requests of a window that lie in no stored segment.
-func newIndex(entries *chunks.List[Request]) *index {
+func newIndex(entries *segments.ChunkList[Request]) *index {
 	x := &index{slots: make([]uint32, 2<<bits.Len(uint(entries.Len())))}
 	for i := range entries.Len() {
 		x.add(entries.At(i).ID)
@@ -54,7 +54,7 @@ func (x *index) add(id string) {
 }
 
 // find returns the position in entries, the indexed requests of a window, of the newest request with the id, or -1 if there is none.
-func (x *index) find(entries *chunks.List[Request], id string) int {
+func (x *index) find(entries *segments.ChunkList[Request], id string) int {
 	hash := xxhash.Sum64String(id)
 	found, n := -1, entries.Len()
 	for i := int(hash) & (len(x.slots) - 1); x.slots[i] != 0; i = (i + 1) & (len(x.slots) - 1) {

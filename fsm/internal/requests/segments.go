@@ -6,7 +6,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/spexio/spex/fsm/internal/chunks"
 	"github.com/spexio/spex/fsm/internal/segments"
 )
 
@@ -30,7 +29,7 @@ func (w *Window) List() *segments.List[Request] { return &w.entries }
 // there are so many, stay in the result rest. It passes each new or changed segment to write, with its number, and leaves w as it is. e
 // says which segments there are, and fingerprints has a short hash of each request id in them; Join needs both. rest is only for storing,
 // and cannot look up ids.
-func (w *Window) Cut(length, keep int, write func(int, *chunks.List[Request])) (e segments.Extent, fingerprints string, rest Window) {
+func (w *Window) Cut(length, keep int, write func(int, *segments.ChunkList[Request])) (e segments.Extent, fingerprints string, rest Window) {
 	rest = Window{EvictedThrough: w.EvictedThrough, ahead: w.ahead}
 	e, rest.entries = w.entries.Cut(length, keep, write)
 	var added []byte

@@ -2,8 +2,6 @@ package segments
 
 import (
 	"maps"
-
-	"github.com/spexio/spex/fsm/internal/chunks"
 )
 
 // Extent says which segments a list has, as a range of numbers, so that a list needs no directory however long it is. It is zero for a list
@@ -37,7 +35,7 @@ func (e Extent) locate(i int) (number, at int) {
 }
 
 // Of returns a list of the given elements, without segments.
-func Of[T any](elements chunks.List[T]) List[T] { return List[T]{recent: elements} }
+func Of[T any](elements ChunkList[T]) List[T] { return List[T]{recent: elements} }
 
 // Extent returns which segments the list has.
 func (l *List[T]) Extent() Extent {
@@ -62,7 +60,7 @@ func (l *List[T]) Unchanged() int {
 // Cut divides the list into segments, whose extent it returns, and a rest, in which it leaves at least keep of the recent elements if there
 // are so many. It passes each new or changed segment to write, which must not keep it. length is the number of elements in a segment,
 // unless the list was cut before and so has its length. The list stays as it is.
-func (l *List[T]) Cut(length, keep int, write func(number int, segment *chunks.List[T])) (_ Extent, rest List[T]) {
+func (l *List[T]) Cut(length, keep int, write func(number int, segment *ChunkList[T])) (_ Extent, rest List[T]) {
 	e, recent := Extent{Length: length}, l.recent
 	if l.cache != nil {
 		e = l.Extent()
@@ -72,7 +70,7 @@ func (l *List[T]) Cut(length, keep int, write func(number int, segment *chunks.L
 			}
 		}
 	}
-	var segment chunks.List[T]
+	var segment ChunkList[T]
 	for recent.Len() >= e.Length+keep {
 		segment = segment.Recycled()
 		segment.Grow(e.Length)
@@ -90,7 +88,7 @@ func (l *List[T]) Cut(length, keep int, write func(number int, segment *chunks.L
 // Join undoes a Cut: it puts the segments e before the elements of l, which is the rest. The list calls read when it first needs a segment.
 func (l *List[T]) Join(e Extent, read ReadFunc[T]) {
 	l.inSegments = e.Elements
-	l.cache = &segmentCache[T]{length: e.Length, end: e.End, read: read, loaded: map[int]*chunks.List[T]{}}
+	l.cache = &segmentCache[T]{length: e.Length, end: e.End, read: read, loaded: map[int]*ChunkList[T]{}}
 }
 
 // ReadWith makes a copy of a list read further segments through read, and keep them to itself, so that another goroutine can use the copy.
@@ -107,5 +105,5 @@ func (l *List[T]) ReadWith(read ReadFunc[T]) {
 // EndReading stops a list from reading segments, for when it outlives their stored form. It then panics if it needs one that it has not
 // read.
 func (l *List[T]) EndReading() {
-	l.ReadWith(func(int) chunks.List[T] { panic("segments: a segment is needed after the end of reading") })
+	l.ReadWith(func(int) ChunkList[T] { panic("segments: a segment is needed after the end of reading") })
 }

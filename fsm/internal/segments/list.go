@@ -6,8 +6,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-
-	"github.com/spexio/spex/fsm/internal/chunks"
 )
 
 // List is a list that grows at the end and shrinks at the front, and whose older elements may lie in stored segments. The segments come
@@ -17,18 +15,18 @@ import (
 // For example, Cut(16, 4, write) on a history of 70 steps writes the segments 0 to 3, and leaves a rest of 6 steps. After Join, the rest
 // has 70 elements again. At(69) reads nothing, and At(20) reads segment 1, once.
 //
-// As with a chunks.List, a copy keeps its elements when the original changes. But copies share the map of the segments that were read, so
+// As with a ChunkList, a copy keeps its elements when the original changes. But copies share the map of the segments that were read, so
 // another goroutine needs a copy on which ReadWith or EndReading was called.
 type List[T any] struct {
 	// inSegments counts the elements in segments, and recent has those after them.
 	inSegments int
-	recent     chunks.List[T]
+	recent     ChunkList[T]
 	// cache is nil for a list that was never cut.
 	cache *segmentCache[T]
 }
 
 // ReadFunc reads the whole segment with a number from the store. If it cannot, it panics.
-type ReadFunc[T any] func(number int) chunks.List[T]
+type ReadFunc[T any] func(number int) ChunkList[T]
 
 // segmentCache has the segments of a list that are in memory, and the function that reads the others. Copies of the list share it, so it is
 // replaced, never changed, except that reads add to loaded.
@@ -37,14 +35,14 @@ type segmentCache[T any] struct {
 	length, end int
 	read        ReadFunc[T]
 	// loaded has segments as they are stored. Those in edited override them.
-	loaded, edited map[int]*chunks.List[T]
+	loaded, edited map[int]*ChunkList[T]
 }
 
 // Len returns the number of elements.
 func (l *List[T]) Len() int { return l.inSegments + l.recent.Len() }
 
 // Recent returns the elements that are in no segment. The caller must not change them.
-func (l *List[T]) Recent() *chunks.List[T] { return &l.recent }
+func (l *List[T]) Recent() *ChunkList[T] { return &l.recent }
 
 // Held returns how many elements are in memory: the recent ones, and those of the segments that were read or edited.
 func (l *List[T]) Held() int { return l.recent.Len() + l.cache.held() }
@@ -70,7 +68,7 @@ func (l *List[T]) At(i int) *T {
 
 // Segment returns a segment of the list's Extent, and reads it if it is not in memory. The first one may begin with dropped elements. The
 // caller must not change the segment.
-func (l *List[T]) Segment(number int) *chunks.List[T] {
+func (l *List[T]) Segment(number int) *ChunkList[T] {
 	s := l.cache
 	if segment := s.edited[number]; segment != nil {
 		return segment
@@ -122,7 +120,7 @@ func (l *List[T]) Own(i int) {
 // edit gives the list its own copies of the segments with numbers in [first, end), which it may then change in place.
 func (l *List[T]) edit(first, end int) {
 	next := *l.cache
-	next.edited = map[int]*chunks.List[T]{}
+	next.edited = map[int]*ChunkList[T]{}
 	maps.Copy(next.edited, l.cache.edited)
 	for number := first; number < end; number++ {
 		segment := *l.Segment(number)
@@ -146,7 +144,7 @@ func (l *List[T]) Backward() iter.Seq2[int, *T] {
 // InMemory iterates over the recent elements and those of the segments that were read, in no order.
 func (l *List[T]) InMemory() iter.Seq[*T] {
 	return func(yield func(*T) bool) {
-		parts := []*chunks.List[T]{&l.recent}
+		parts := []*ChunkList[T]{&l.recent}
 		if l.cache != nil {
 			parts = slices.AppendSeq(parts, maps.Values(l.cache.loaded))
 		}

@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
-
-	"github.com/spexio/spex/fsm/internal/chunks"
 )
 
 func elementsOf(l List[int]) (all []int) {
@@ -19,24 +17,24 @@ func elementsOf(l List[int]) (all []int) {
 }
 
 // stored cuts a list, and joins it with a copy of a store that has only its segments.
-func stored(l List[int], length int, store map[int]chunks.List[int]) List[int] {
-	e, rest := l.Cut(length, 1, func(number int, segment *chunks.List[int]) {
+func stored(l List[int], length int, store map[int]ChunkList[int]) List[int] {
+	e, rest := l.Cut(length, 1, func(number int, segment *ChunkList[int]) {
 		own := *segment
 		own.Own(0)
 		store[number] = own
 	})
-	maps.DeleteFunc(store, func(number int, _ chunks.List[int]) bool { return !e.Has(number) })
+	maps.DeleteFunc(store, func(number int, _ ChunkList[int]) bool { return !e.Has(number) })
 	view := maps.Clone(store)
-	rest.Join(e, func(number int) chunks.List[int] { return view[number] })
+	rest.Join(e, func(number int) ChunkList[int] { return view[number] })
 	return rest
 }
 
 // checkReader reads a whole list through a copy from ReadWith. The copy must get each segment that it lacks from its own function, and
 // must leave the list as it is, since another goroutine may use that.
-func checkReader(rt *rapid.T, l List[int], store map[int]chunks.List[int], want []int) {
+func checkReader(rt *rapid.T, l List[int], store map[int]ChunkList[int], want []int) {
 	held, read := l.Held(), 0
 	reader := l
-	reader.ReadWith(func(number int) chunks.List[int] {
+	reader.ReadWith(func(number int) ChunkList[int] {
 		read += l.Extent().Length
 		return store[number]
 	})
@@ -62,7 +60,7 @@ func TestAListIsASliceWhoseEarlierValuesStay(t *testing.T) {
 		var l, earlier List[int]
 		var want, wantEarlier []int
 		unchanged := 0 // the elements before the first segment that was changed since the list was stored
-		store := map[int]chunks.List[int]{}
+		store := map[int]ChunkList[int]{}
 		for v := range 150 {
 			i := rapid.IntRange(0, max(len(want)-1, 0)).Draw(rt, "index")
 			switch op := rapid.IntRange(0, 7).Draw(rt, "operation"); {

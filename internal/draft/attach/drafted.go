@@ -11,7 +11,7 @@ import (
 	"github.com/spexio/spex/internal/draft/amend"
 	"github.com/spexio/spex/internal/draft/guess"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 	"github.com/spexio/spex/internal/verdict/lookup"
 )
 
@@ -51,7 +51,7 @@ func (d *Dir) writeDrafted(all *drafted) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.WriteFile(d.drafted(), append(text, '\n'), 0o644)
+	return safefile.WriteFile(d.drafted(), append(text, '\n'), 0o644)
 }
 
 // draftedOf returns what a first run has proposed.

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/draft/guess"
-	"github.com/spexio/spex/internal/sys/atomicfile"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/sys/safefile"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 // A Dir is the directory of the files. The last line of each has a checksum, which shows whether somebody has edited it.
@@ -107,7 +107,7 @@ func rewrite(path string, next []byte) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.WriteFile(target, KeepMark(path, old, next), info.Mode().Perm())
+	return safefile.WriteFile(target, KeepMark(path, old, next), info.Mode().Perm())
 }
 
 // Write replaces a file. If that was edited, it is kept under another name.
@@ -125,7 +125,7 @@ func (d *Dir) Write(path string, text []byte) error {
 		}
 		d.Saved = append(d.Saved, kept)
 	}
-	return atomicfile.WriteFile(path, marked(path, text), 0o644)
+	return safefile.WriteFile(path, marked(path, text), 0o644)
 }
 
 func exists(path string) bool {
@@ -185,7 +185,7 @@ func (d *Dir) removeStale(specs []string) error {
 func PrepareSQL(problems []string, sql string) []byte {
 	text := []byte("-- spex attach has found:\n")
 	for _, problem := range problems {
-		text = fmt.Appendf(text, "--   %s\n", termtext.Visible(problem))
+		text = fmt.Appendf(text, "--   %s\n", safetext.Visible(problem))
 	}
 	return fmt.Appendf(text, "--\n%s\n--\n", sql)
 }

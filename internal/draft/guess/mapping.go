@@ -9,7 +9,7 @@ import (
 
 	"github.com/spexio/spex/internal/draft/invariant"
 	"github.com/spexio/spex/internal/ingest/mapping"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 // Name returns the name of the mapping.
@@ -59,7 +59,7 @@ func (gs *Guards) Mapping() []byte {
 
 // step writes a step with pairs of keys and values. It leaves out those without a value.
 func (m *mappingText) step(of, rows *Node, comment string, pairs ...string) {
-	fmt.Fprintf(&m.steps, "\n  # %s\n  - spec: %s\n    table: %s\n", termtext.Visible(comment), scalar(of.Name), scalar(rows.Table.Name))
+	fmt.Fprintf(&m.steps, "\n  # %s\n  - spec: %s\n    table: %s\n", safetext.Visible(comment), scalar(of.Name), scalar(rows.Table.Name))
 	for pair := range slices.Chunk(pairs, 2) {
 		if pair[1] != "" {
 			m.steps.WriteString(strings.Replace("    "+pair[0]+": "+pair[1], ": \n", ":\n", 1) + "\n")

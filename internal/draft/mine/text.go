@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/text/steptext"
-	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/internal/text/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -246,7 +246,7 @@ func writeExceptions(out *bytes.Buffer, indent string, first []Exception, all in
 
 // oneLine makes a text fit for a comment.
 func oneLine(text string) string {
-	return termtext.Visible(steptext.Prose(strings.Join(strings.Fields(text), " ")))
+	return safetext.Visible(steptext.Prose(strings.Join(strings.Fields(text), " ")))
 }
 
 // data declares the fields of the proposed rules, and as comments those that only the others read.

@@ -20,7 +20,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/wire/certs"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -37,11 +37,11 @@ type Secrets struct {
 
 // NewSecrets writes new secrets into a directory. hosts are the IP addresses or DNS names of all nodes.
 func NewSecrets(dir, cluster string, hosts ...string) (*Secrets, error) {
-	ca, err := certs.Authority(certs.Request{Now: time.Now()})
+	ca, err := tlsfiles.NewAuthority(tlsfiles.CertRequest{Now: time.Now()})
 	if err != nil {
 		return nil, fmt.Errorf("make the authority of the cluster: %w", err)
 	}
-	node, err := ca.Node(certs.Request{Name: "node", Hosts: hosts, Now: time.Now()}, cluster)
+	node, err := ca.Node(tlsfiles.CertRequest{Name: "node", Hosts: hosts, Now: time.Now()}, cluster)
 	if err != nil {
 		return nil, fmt.Errorf("make the certificate of the nodes: %w", err)
 	}

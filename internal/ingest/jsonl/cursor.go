@@ -12,7 +12,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 // cursor is how far a log is read. It knows its file by the content, since rotation renames, copies and packs files.
@@ -142,5 +142,5 @@ func (c cursor) save(path string) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.WriteFile(path, append(text, '\n'), 0o600)
+	return safefile.WriteFile(path, append(text, '\n'), 0o600)
 }

@@ -13,8 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/internal/sys/atomicfile"
-	"github.com/spexio/spex/internal/sys/filelock"
+	"github.com/spexio/spex/internal/sys/safefile"
 	"github.com/spexio/spex/internal/sys/signal"
 )
 
@@ -103,7 +102,7 @@ func editRegister(ctx context.Context, dir, stream string, edit func(*register) 
 	}
 	after, err := json.Marshal(r)
 	if err == nil && !bytes.Equal(before, after) {
-		err = atomicfile.WriteFile(path, after, 0o600)
+		err = safefile.WriteFile(path, after, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUnkept, err)
@@ -113,11 +112,11 @@ func editRegister(ctx context.Context, dir, stream string, edit func(*register) 
 
 func lockRegisters(ctx context.Context, dir string) (io.Closer, error) {
 	for {
-		lock, err := filelock.Lock(filepath.Join(dir, registersLock))
+		lock, err := safefile.Lock(filepath.Join(dir, registersLock))
 		if err == nil {
 			return lock, nil
 		}
-		if !errors.Is(err, filelock.ErrHeld) {
+		if !errors.Is(err, safefile.ErrLocked) {
 			return nil, fmt.Errorf("%w: %w", errUnkept, err)
 		}
 		if err := signal.Sleep(ctx, lockEvery); err != nil {

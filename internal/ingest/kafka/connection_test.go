@@ -18,7 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/wire/certs"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 )
 
 const secret = "s3cret-word"
@@ -169,11 +169,11 @@ func TestLaterRefusalIsAnOutage(t *testing.T) {
 
 func TestTLS(t *testing.T) {
 	now, dir := time.Now(), t.TempDir()
-	authority, err := certs.Authority(certs.Request{Now: now})
+	authority, err := tlsfiles.NewAuthority(tlsfiles.CertRequest{Now: now})
 	must(t, err)
-	server, err := authority.Node(certs.Request{Name: "broker", Hosts: []string{"broker.test"}, Now: now}, "kafka")
+	server, err := authority.Node(tlsfiles.CertRequest{Name: "broker", Hosts: []string{"broker.test"}, Now: now}, "kafka")
 	must(t, err)
-	client, err := authority.Client(certs.Request{Name: "spex", Now: now})
+	client, err := authority.Client(tlsfiles.CertRequest{Name: "spex", Now: now})
 	must(t, err)
 	files := TLS{CA: filepath.Join(dir, "ca.pem"), Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), ServerName: "broker.test"}
 	must(t, client.Write(files.Cert, files.Key))

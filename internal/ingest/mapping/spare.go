@@ -7,7 +7,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/verdict/leftout"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rowsteps"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -107,7 +107,7 @@ func (p *Mapper) leavesOut(x *expression, fields map[string]string) bool {
 	if !p.leftOut[x] {
 		return false
 	}
-	fields[leftout.Key] = leftout.List(append(leftout.Names(fields[leftout.Key]), x.name))
+	fields[spec.LeftOutKey] = spec.LeftOutList(append(spec.LeftOutNames(fields[spec.LeftOutKey]), x.name))
 	return true
 }
 

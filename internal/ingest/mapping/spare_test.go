@@ -7,7 +7,6 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/verdict/leftout"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -91,7 +90,7 @@ func TestTheFieldOfALostColumnIsLeftOutUntilItIsBack(t *testing.T) {
 		}
 	}
 	p.DoWithout([]source.Column{{Table: "trips", Name: "class"}, {Table: "legs", Name: "status"}})
-	expect(leftout.Key, "class")
+	expect(spec.LeftOutKey, "class")
 	p.DoWithout(nil)
 	expect("class", "none")
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/wire/fields"
+	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/internal/wire/requestjson"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -89,8 +89,8 @@ func (w *row) parse(text, namespace string) error {
 	case step.Position != nil || step.Reading != nil:
 		return errors.New("the step has position or reading: leave them out, since the outbox keeps the order")
 	}
-	step.Meta, meta = fields.FitMeta(step.Meta, meta...)
-	w.Step, w.Dropped = step, append(fields.Fit(step, data...), meta...)
+	step.Meta, meta = protocol.FitMeta(step.Meta, meta...)
+	w.Step, w.Dropped = step, append(protocol.FitFields(step, data...), meta...)
 	w.complete()
 	return api.CheckTransition(step, nil)
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spexio/spex/internal/node/accounts"
 	"github.com/spexio/spex/internal/node/api"
-	"github.com/spexio/spex/internal/wire/lost"
+	"github.com/spexio/spex/internal/wire/protocol"
 )
 
 var noon = time.Date(2026, 3, 14, 12, 0, 0, 5_007_000, time.UTC)
@@ -66,7 +66,7 @@ func TestTheTimeOfAMalformedRow(t *testing.T) {
 		`{'id': 'a', 'action': 'pay'}`:                                                    created,
 		`"{\"id\":\"a\",\"action\":\"pay\"}"`:                                             created,
 	} {
-		mark := accounts.MarkOfDropped("default", lost.Name(rowOf(1, noon, text).Step), nil)
+		mark := accounts.MarkOfDropped("default", protocol.NameLostStep(rowOf(1, noon, text).Step), nil)
 		got := time.Unix(0, mark.Step.EventTime).UTC().Format("15:04")
 		if mark.TimeUnknown {
 			got = unknown
@@ -75,7 +75,7 @@ func TestTheTimeOfAMalformedRow(t *testing.T) {
 			t.Errorf("%s: the time is %s, want %s", text, got, want)
 		}
 	}
-	if w := rowOf(1, time.Time{}, `{"id": "a", "action": "pay"}`); !accounts.MarkOfDropped("default", lost.Name(w.Step), nil).TimeUnknown {
+	if w := rowOf(1, time.Time{}, `{"id": "a", "action": "pay"}`); !accounts.MarkOfDropped("default", protocol.NameLostStep(w.Step), nil).TimeUnknown {
 		t.Error("a row with an impossible created_at has a time")
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/wire/certs"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 )
 
 // With sslmode=verify-ca and no sslrootcert, pgx before 5.14.0 accepted a certificate for any name from any authority of the system,
@@ -18,8 +18,8 @@ func TestVerifyCAWithoutARootChecksTheName(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home) // pgx looks for a root there
 	t.Setenv("PGSSLROOTCERT", "")
-	request := certs.Request{Name: "db", Hosts: []string{"other.test"}, Now: time.Now()}
-	authority, err := certs.Authority(request)
+	request := tlsfiles.CertRequest{Name: "db", Hosts: []string{"other.test"}, Now: time.Now()}
+	authority, err := tlsfiles.NewAuthority(request)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
-	"github.com/spexio/spex/internal/sys/filelock"
+	"github.com/spexio/spex/internal/sys/safefile"
 	"github.com/spexio/spex/internal/sys/signal"
 )
 
@@ -58,7 +58,7 @@ func newScratch(files vfs.FS) (_ *Scratch, err error) {
 	if s.dir, err = os.MkdirTemp("", dirPattern); err != nil {
 		return nil, explain(err)
 	}
-	if s.lock, err = filelock.Lock(filepath.Join(s.dir, lockName)); err == nil || errors.Is(err, filelock.ErrUnsupported) {
+	if s.lock, err = safefile.Lock(filepath.Join(s.dir, lockName)); err == nil || errors.Is(err, safefile.ErrNoLocks) {
 		o := &pebble.Options{
 			DisableWAL: true, CacheSize: cacheBytes, MemTableSize: memtableBytes, LBaseMaxBytes: 256 << 20, Logger: quiet{s},
 			FS: files, MemTableStopWritesThreshold: math.MaxInt32, L0StopWritesThreshold: math.MaxInt32, // see pace
@@ -93,7 +93,7 @@ func removeAbandoned() {
 		if info, err := os.Lstat(path); err != nil || time.Since(info.ModTime()) < time.Second {
 			continue
 		}
-		if lock, err := filelock.Lock(path); err == nil {
+		if lock, err := safefile.Lock(path); err == nil {
 			_ = lock.Close() // what stays is tried again at the next start
 			_ = os.RemoveAll(dir)
 		}

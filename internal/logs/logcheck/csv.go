@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/spexio/spex/internal/text/sheettext"
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/text/steptext"
 )
 
@@ -38,8 +38,8 @@ func (c *CSV) Add(res *Result) error {
 			at = f.Time.Format(time.RFC3339Nano)
 		}
 		err := c.write([]string{
-			sheettext.Cell(f.Case), strconv.Itoa(f.Line), at, string(f.Kind), sheettext.Cell(f.Step.From), sheettext.Cell(f.Step.Action), sheettext.Cell(f.Step.To), sheettext.Cell(f.Rule),
-			strconv.FormatBool(f.Tied), sheettext.Cell(steptext.Prose(f.Reason)), sheettext.Cell(f.File), sheettext.Cell(f.Spec),
+			safetext.Cell(f.Case), strconv.Itoa(f.Line), at, string(f.Kind), safetext.Cell(f.Step.From), safetext.Cell(f.Step.Action), safetext.Cell(f.Step.To), safetext.Cell(f.Rule),
+			strconv.FormatBool(f.Tied), safetext.Cell(steptext.Prose(f.Reason)), safetext.Cell(f.File), safetext.Cell(f.Spec),
 		})
 		if err != nil {
 			return err

@@ -15,7 +15,7 @@ import (
 
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/text/sheettext"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -133,7 +133,7 @@ func TestCellsStayText(t *testing.T) {
 		"": "", "o-1": "o-1", "a=b": "a=b", "=1": "'=1", "+1": "'+1", "-1": "'-1", "@a": "'@a", " =1": " '=1", "＝1": "'＝1",
 		"a;=1": "a;'=1", `a;"=1`: `a;"'=1`, "a\t+1\n-1": "a\t'+1\n'-1",
 	} {
-		if got := sheettext.Cell(cell); got != want {
+		if got := safetext.Cell(cell); got != want {
 			t.Errorf("%q becomes %q, want %q", cell, got, want)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spexio/spex/internal/logs/graphsvg"
 	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/model/picture"
 	"github.com/spexio/spex/internal/node/api/graph"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -218,5 +218,5 @@ func (s *Summary) Draw(ctx context.Context, w io.Writer) error {
 	if !ok {
 		return errors.New("the graph has too many states or steps for a picture")
 	}
-	return graphsvg.Write(ctx, w, r.def.GetName(), g)
+	return picture.WriteGraph(ctx, w, r.def.GetName(), g)
 }

@@ -7,10 +7,10 @@ import (
 	"io"
 	"strings"
 
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
-func visible(text string) string { return termtext.Visible(text) }
+func visible(text string) string { return safetext.Visible(text) }
 
 // style follows the reader's choice of light or dark. Marks differ by colour and by the pattern of the line.
 const style = `

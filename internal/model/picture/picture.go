@@ -10,7 +10,7 @@ import (
 	"github.com/spexio/spex/internal/lts/draw"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 	"github.com/spexio/spex/internal/text/steptext"
 )
 
@@ -30,7 +30,7 @@ func WriteFile(ctx context.Context, dir string, s *spec.Specification, steps []m
 		return "", err
 	}
 	path := filepath.Join(dir, s.Name+".svg")
-	return path, atomicfile.Write(path, 0o644, func(w io.Writer) error { return Write(ctx, w, s, steps) })
+	return path, safefile.Write(path, 0o644, func(w io.Writer) error { return Write(ctx, w, s, steps) })
 }
 
 func chart(s *spec.Specification, steps []model.Transition) draw.Chart {

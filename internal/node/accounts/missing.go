@@ -15,7 +15,7 @@ import (
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/provenance"
-	"github.com/spexio/spex/internal/wire/lost"
+	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -51,7 +51,7 @@ func MarkOfRefused(namespace string, r *spexv1.TransitionRequest, why typesv1.Re
 	if !malformed || ofLog || tellsNothing {
 		return nil
 	}
-	return markOf(namespace, r.GetId(), step, r.GetEventTime(), missingstep.Refused, lost.HasNegative(r.GetData()))
+	return markOf(namespace, r.GetId(), step, r.GetEventTime(), missingstep.Refused, protocol.HasNegative(r.GetData()))
 }
 
 // AsStep returns what counts and marks need of a beginning.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/verdict/debt"
+	"github.com/spexio/spex/internal/verdict/deviationsum"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -26,7 +26,7 @@ func (c Counts) Add(list []*statev1.Tally) {
 			c[key] = t
 			continue
 		}
-		sum.Count, sum.Withdrawn = debt.Net(sum.Count+t.GetCount(), sum.Withdrawn+t.GetWithdrawn())
+		sum.Count, sum.Withdrawn = deviationsum.Net(sum.Count+t.GetCount(), sum.Withdrawn+t.GetWithdrawn())
 		sum.FirstTime, sum.LastTime = min(sum.GetFirstTime(), t.GetFirstTime()), max(sum.GetLastTime(), t.GetLastTime())
 		sum.Minutes, sum.Hours = merge(sum.GetMinutes(), t.GetMinutes()), merge(sum.GetHours(), t.GetHours())
 		sum.Incomplete = sum.GetIncomplete() || t.GetIncomplete()

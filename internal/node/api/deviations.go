@@ -12,7 +12,6 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/report/triage"
-	"github.com/spexio/spex/internal/verdict/debt"
 	"github.com/spexio/spex/internal/verdict/deviationsum"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/reports"
@@ -193,7 +192,7 @@ func MergeDeviations(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListD
 	return slices.DeleteFunc(list, func(d *spexv1.DeviationInfo) bool {
 		d.Occurrences = triage.Standing(d.Occurrences)
 		d.Occurrences = d.Occurrences[:min(len(d.Occurrences), int(req.GetOccurrences()))]
-		d.Count, d.Withdrawn = debt.Net(d.Count, d.Withdrawn)
+		d.Count, d.Withdrawn = deviationsum.Net(d.Count, d.Withdrawn)
 		d.Consequences, d.WithdrawnConsequences = deviationsum.Less(d.Consequences, d.WithdrawnConsequences)
 		return d.Count == 0 && d.Consequences == nil
 	})

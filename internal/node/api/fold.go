@@ -4,14 +4,13 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/report/fold"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // addFolds sets the fold of each step of a page that ends a transaction.
 func addFolds(v *fsm.InstanceView, page []*spexv1.Step) {
-	folds := fold.Of(v.RowStory())
+	folds := foldTransactions(v.RowStory())
 	for _, s := range page {
 		f := folds[s.Seq]
 		if f == nil {

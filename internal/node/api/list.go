@@ -13,7 +13,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/verdict/sieve"
-	"github.com/spexio/spex/internal/wire/detach"
+	"github.com/spexio/spex/internal/wire/codec"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -79,7 +79,7 @@ func (r *Reader) List(ctx context.Context, req *spexv1.ListInstancesRequest, aft
 	for _, v := range page.Matched {
 		in := r.listed(v)
 		if sieve.BytesOf(v) > maxSharedBytes {
-			in = detach.Copy(in)
+			in = codec.Detach(in)
 		}
 		resp.Instances = append(resp.Instances, in)
 	}

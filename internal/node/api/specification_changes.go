@@ -6,7 +6,6 @@ import (
 
 	"github.com/spexio/spex/internal/node/migration"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/spec/specdiff"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -23,7 +22,7 @@ func addRemarks(resp *spexv1.ApplySpecificationResponse, before, now *typesv1.Sp
 	}
 	resp.Warnings = firstRemarks(compile.Warnings(s))
 	if old, err := spec.FromProto(before); err == nil {
-		resp.Changes = firstRemarks(specdiff.Lines(settingsInWords(old), settingsInWords(s)))
+		resp.Changes = firstRemarks(spec.Differences(settingsInWords(old), settingsInWords(s)))
 	}
 }
 
@@ -34,10 +33,10 @@ func firstRemarks(list []string) []string {
 	return list
 }
 
-// settingsInWords is specdiff.Checks with the actions that keep the state, and with the retention.
+// settingsInWords is spec.DescribeChecks with the actions that keep the state, and with the retention.
 func settingsInWords(s *spec.Specification) map[string]string {
-	out := specdiff.Checks(s)
-	maps.Copy(out, specdiff.Stays(s))
+	out := spec.DescribeChecks(s)
+	maps.Copy(out, spec.DescribeStays(s))
 	out["prune_timeout"] = migration.Retention(s.Proto())
 	return out
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/internal/text/sheettext"
+	"github.com/spexio/spex/internal/text/safetext"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -31,7 +31,7 @@ func affectedCSV(list []*spexv1.AffectedInstance, withHeader bool) string {
 			strconv.FormatBool(a.Race != nil), jsonCell(a.Meta), jsonCell(a.Step.GetData()),
 		}
 		for i, cell := range row {
-			row[i] = sheettext.Cell(cell)
+			row[i] = safetext.Cell(cell)
 		}
 		rows = append(rows, row)
 	}

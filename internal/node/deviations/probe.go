@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/diagnosis"
 	"github.com/spexio/spex/internal/verdict/impact"
-	"github.com/spexio/spex/internal/wire/detach"
+	"github.com/spexio/spex/internal/wire/codec"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -50,7 +50,7 @@ func ProbeShard(ctx context.Context, shard *fsm.Shard, req *peerv1.ProbeRequest,
 		if v := p.instance(id); v != nil {
 			profile := profiler.Profile(id, v.Story())
 			size += proto.Size(profile)
-			p.resp.Profiles = append(p.resp.Profiles, detach.Copy(profile))
+			p.resp.Profiles = append(p.resp.Profiles, codec.Detach(profile))
 		}
 	}
 	if err := shard.Err(); err != nil { // an instance that could not be read has seemed to be gone
@@ -104,7 +104,7 @@ func (p prober) list(ctx context.Context) error {
 		after = place
 		if a := p.affected(place); a != nil {
 			size += proto.Size(a)
-			p.resp.Instances = append(p.resp.Instances, detach.Copy(a))
+			p.resp.Instances = append(p.resp.Instances, codec.Detach(a))
 		}
 	}
 	if more {

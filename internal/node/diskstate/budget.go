@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/spexio/spex/internal/storage/kv/reserve"
+	"github.com/spexio/spex/internal/storage/kv"
 )
 
 const (
@@ -26,7 +26,7 @@ type Budget struct {
 	// applied counts the bytes of all entries since the last division.
 	applied  atomic.Int64
 	sweeping sweeping
-	reserve  *reserve.Reserve
+	reserve  *kv.Reserve
 
 	mu      sync.Mutex // guards weights
 	weights map[*Machine]float64
@@ -35,7 +35,7 @@ type Budget struct {
 // NewBudget returns a budget of so many bytes of records.
 func NewBudget(bytes int64) *Budget {
 	b := &Budget{total: bytes, weights: map[*Machine]float64{}}
-	b.reserve = reserve.New(int(reserveTimes*bytes), b.recall)
+	b.reserve = kv.NewReserve(int(reserveTimes*bytes), b.recall)
 	return b
 }
 

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 // The names in the directory of a state.
@@ -48,7 +48,7 @@ func (m *Machine) own() error {
 	if err := os.MkdirAll(m.opts.Dir, 0o700); err != nil {
 		return err
 	}
-	err := errors.Join(atomicfile.WriteFile(filepath.Join(m.opts.Dir, ownerFile), []byte(m.opts.Owner), 0o600), atomicfile.SyncDir(filepath.Dir(m.opts.Dir)))
+	err := errors.Join(safefile.WriteFile(filepath.Join(m.opts.Dir, ownerFile), []byte(m.opts.Owner), 0o600), safefile.SyncDir(filepath.Dir(m.opts.Dir)))
 	m.owned = err == nil
 	return err
 }
@@ -60,7 +60,7 @@ func (m *Machine) CloneTo(dir string) error {
 		return err
 	}
 	parent := filepath.Dir(dir)
-	if err := errors.Join(atomicfile.SyncDir(parent), atomicfile.SyncDir(filepath.Dir(parent))); err != nil {
+	if err := errors.Join(safefile.SyncDir(parent), safefile.SyncDir(filepath.Dir(parent))); err != nil {
 		return err
 	}
 	return m.store.Load().Clone(filepath.Join(dir, storeDir))
@@ -77,5 +77,5 @@ func Discard(dir string) error {
 	} else if err != nil {
 		return err
 	}
-	return errors.Join(atomicfile.SyncDir(filepath.Dir(dir)), os.RemoveAll(gone))
+	return errors.Join(safefile.SyncDir(filepath.Dir(dir)), os.RemoveAll(gone))
 }

@@ -36,7 +36,6 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
-	"github.com/spexio/spex/internal/storage/kv/reserve"
 	"github.com/spexio/spex/internal/sys/bug"
 	"github.com/spexio/spex/internal/sys/filesys"
 	"github.com/spexio/spex/internal/sys/signal"
@@ -82,7 +81,7 @@ type Machine struct {
 	store      atomic.Pointer[pebblekv.Store]
 	cacheBytes atomic.Int64
 	// loan is what the shard has of the reserve of Budget, and nil without a Budget.
-	loan *reserve.Loan
+	loan *kv.Loan
 	// unweighed is the size of the entries that Budget has not weighed yet. waited is the time in AwaitRoom.
 	unweighed, waited atomic.Int64
 

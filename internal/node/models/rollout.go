@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/query"
-	"github.com/spexio/spex/internal/spec/rollout"
+	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

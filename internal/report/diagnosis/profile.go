@@ -18,7 +18,6 @@ import (
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/impact"
-	"github.com/spexio/spex/internal/verdict/leftout"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/rowsteps"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -76,7 +75,7 @@ func (p Profiler) Profile(id string, story impact.Story) *peerv1.Profile {
 	st := story.Steps[at]
 	if encoding != nil {
 		maps.Copy(profile.Meta, shortened(latestTexts(story.Steps[:at+1], encoding)))
-		profile.Meta[leftout.Key] += "," + anyChildColumn
+		profile.Meta[spec.LeftOutKey] += "," + anyChildColumn
 	}
 	profile.Action = st.Action
 	profile.Happened = st.Happened
@@ -139,7 +138,7 @@ func latestTexts(steps []impact.Step, encoding rowsteps.Encoding) map[string]str
 			_, isNumber := number(value)
 			_, _, isMark := rowsteps.DescribePresence(column, value)
 			switch {
-			case isNumber, isMark, column == leftout.Key:
+			case isNumber, isMark, column == spec.LeftOutKey:
 			case m.Kind == rowsteps.Add:
 				texts[m.Name+"."+column] = value
 			case m.Kind == rowsteps.Row && column != rowsteps.StateField && !encoding.HasStatus(column):
@@ -156,8 +155,8 @@ func shortened(fields map[string]string) map[string]string {
 	short := make(map[string]string, len(fields))
 	for name, value := range fields {
 		short[name] = value
-		if name == leftout.Key {
-			short[name] = leftout.List(leftout.Names(value))
+		if name == spec.LeftOutKey {
+			short[name] = spec.LeftOutList(spec.LeftOutNames(value))
 		} else if len(value) > maxValue {
 			short[name] = provenance.Clean(value, maxValue) + "…"
 		}

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/spexio/spex/internal/verdict/leftout"
+	"github.com/spexio/spex/internal/spec"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
@@ -67,11 +67,11 @@ func (a attribute) of(p *peerv1.Profile) (value string, known bool) {
 // sender has left it out, or because its child row may still come.
 func (a attribute) among(fields map[string]string) (value string, known bool) {
 	value, present := fields[a.field]
-	mayComeLater := strings.Contains(a.field, ".") && leftout.Covers(fields[leftout.Key], anyChildColumn)
-	return value, present || !mayComeLater && !leftout.Covers(fields[leftout.Key], a.field)
+	mayComeLater := strings.Contains(a.field, ".") && spec.LeftOutCovers(fields[spec.LeftOutKey], anyChildColumn)
+	return value, present || !mayComeLater && !spec.LeftOutCovers(fields[spec.LeftOutKey], a.field)
 }
 
-// anyChildColumn is a wildcard in the list of left-out fields (leftout.Key) of a profile. It covers the columns of the child rows that the
+// anyChildColumn is a wildcard in the list of left-out fields (spec.LeftOutKey) of a profile. It covers the columns of the child rows that the
 // instance does not have yet, so that they count as unknown and not as absent.
 const anyChildColumn = "*.*"
 
@@ -86,7 +86,7 @@ func attributesOf(profiles []*peerv1.Profile) []attribute {
 				counts[name]++
 			}
 		}
-		delete(counts, leftout.Key)
+		delete(counts, spec.LeftOutKey)
 		names := slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(counts[b]-counts[a], cmp.Compare(a, b)) })
 		for _, name := range names[:min(len(names), maxFields)] {
 			list = append(list, attribute{kind: kind, field: name})

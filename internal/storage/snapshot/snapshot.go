@@ -16,7 +16,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/spexio/spex/internal/storage/snaprecord"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -54,7 +53,7 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 	out := NewWriter(counted)
 	var buf []byte
 	err := v.records(func(r *statev1.Record) (err error) {
-		if buf, err = snaprecord.Append(buf[:0], r); err != nil {
+		if buf, err = AppendRecord(buf[:0], r); err != nil {
 			return err
 		}
 		return out.Record(buf)
@@ -81,7 +80,7 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 
 // Decode decodes a record and passes it to apply.
 func Decode(raw []byte, apply func(*statev1.Record) error) error {
-	return new(snaprecord.Decoder).Decode(raw, apply)
+	return new(RecordDecoder).Decode(raw, apply)
 }
 
 // Read passes the encoded records of a snapshot to apply, which must not keep them. Then

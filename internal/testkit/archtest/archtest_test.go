@@ -23,9 +23,17 @@ const module = "github.com/spexio/spex"
 // pure are the packages whose results depend on their arguments alone: replicas
 // of different releases must stay identical.
 var pure = []string{
-	"auth", "cluster/internal/plan", "query", "fsm", "fsm/internal/callers", "fsm/internal/chunks", "fsm/internal/decode", "internal/storage/notes", "internal/wire/refusal", "internal/verdict/reports", "fsm/internal/requests", "internal/storage/settings", "internal/storage/snapshot", "fsm/internal/stage", "internal/verdict/tally", "fsm/internal/unknown", "fsm/internal/versioned",
-	"model", "spec", "lts", "internal/lts/hml", "internal/lts/explain", "ring", "internal/wire/slot", "internal/verdict/celduration", "internal/verdict/impact", "internal/verdict/oldids", "internal/verdict/provenance", "internal/verdict/sieve",
-	"internal/wire/codec", "internal/verdict/conformance", "internal/verdict/debt", "internal/verdict/timeline", "fsm/internal/reorder", "internal/verdict/missingstep", "internal/verdict/rounds", "internal/verdict/possible", "internal/verdict/leftout", "internal/verdict/rowsteps", "internal/verdict/deviationsum", "internal/feature", "internal/storage/kv", "internal/storage/kv/reserve", "fsm/internal/segments", "fsm/machine", "fsm/catalog", "fsm/judge", "fsm/internal/positions", "fsm/internal/recordstore", "internal/verdict/ledger", "internal/verdict/lookup", "internal/verdict/rows", "internal/verdict/rules", "internal/storage/snaprecord", "internal/text/wording", "internal/sys/sorted", "internal/sys/bug",
+	"cluster/internal/plan", "ring",
+	"fsm", "fsm/catalog", "fsm/judge", "fsm/machine",
+	"fsm/internal/positions", "fsm/internal/recordstore", "fsm/internal/reorder", "fsm/internal/requests", "fsm/internal/segments",
+	"internal/auth", "internal/feature", "internal/lts", "internal/lts/explain", "internal/lts/hml", "internal/model", "internal/query", "internal/spec",
+	"internal/storage/kv", "internal/storage/notes", "internal/storage/settings", "internal/storage/snapshot",
+	"internal/sys/bug", "internal/sys/sorted", "internal/text/wording",
+	"internal/verdict/celduration", "internal/verdict/conformance", "internal/verdict/deviationsum", "internal/verdict/impact",
+	"internal/verdict/ledger", "internal/verdict/lookup", "internal/verdict/missingstep", "internal/verdict/oldids", "internal/verdict/possible",
+	"internal/verdict/provenance", "internal/verdict/reports", "internal/verdict/rules", "internal/verdict/sieve", "internal/verdict/tally",
+	"internal/verdict/timeline",
+	"internal/wire/codec", "internal/wire/refusal", "internal/wire/slot",
 }
 
 // impure is what a pure package may not import itself.
@@ -58,7 +66,7 @@ var only = map[string][]string{
 	"github.com/tidwall/btree": {"internal/sys/sorted"},
 	// Clients must not inherit it.
 	"github.com/grpc-ecosystem/": {"transport/httpapi", "proto/gateway/spex/v1"},
-	"cel.dev/cel-go/":            {"query", "internal/verdict/celduration", "internal/verdict/rules/compile", "internal/ingest/expr", "cmd/spex/internal/typos"},
+	"cel.dev/cel-go/":            {"internal/query", "internal/verdict/celduration", "internal/verdict/rules/compile", "internal/ingest/expr", "cmd/spex/internal/view"},
 	"go.opentelemetry.io/":       {"client/spexotel", "internal/server/tracing"},
 }
 
@@ -111,7 +119,7 @@ var packages = sync.OnceValues(func() ([]pkg, error) {
 		}
 		all = append(all, p)
 	}
-	if least := len(forUsers) + len(releasedParts); len(all) < least {
+	if least := len(forUsers) + len(nodeParts); len(all) < least {
 		return nil, fmt.Errorf("go list found %d packages, there are at least %d", len(all), least)
 	}
 	return all, nil
@@ -258,7 +266,7 @@ func TestClientIsThin(t *testing.T) {
 		}
 		for _, path := range p.Deps {
 			to := short(path)
-			server := slices.Contains([]string{"cluster", "shard", "shard/store", "transport", "transport", "fsm", "ring"}, to)
+			server := slices.Contains([]string{"cluster", "shard", "shard/store", "transport", "fsm", "ring"}, to)
 			if server || to == "proto/spex/peer/v1" || to == "proto/spex/state/v1" || strings.HasPrefix(path, "github.com/hashicorp/") ||
 				strings.HasPrefix(path, "github.com/cockroachdb/") {
 				t.Errorf("client depends on %s", path)

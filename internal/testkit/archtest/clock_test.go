@@ -11,7 +11,9 @@ import (
 )
 
 // serving are the packages that make up a node. A name that ends in "/" stands for all below it.
-var serving = []string{"api", "api/", "auth/", "cluster", "cluster/", "console", "internal/node/", "server", "server/", "transport/", "webhook"}
+var serving = []string{
+	"cluster", "cluster/", "transport", "transport/", "internal/auth/", "internal/node/", "internal/server", "internal/server/", "internal/webhook",
+}
 
 // machineClock names the functions of a node that may tell the time by the clock of their machine, each with the reason.
 var machineClock = map[string]string{

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spexio/spex/internal/sys/freeport"
+	"github.com/spexio/spex/internal/drill/drillkit"
 	"github.com/spexio/spex/internal/testkit/launch"
 )
 
@@ -48,7 +48,7 @@ func New(product Product, options ...string) (*Server, error) {
 	if err != nil || filepath.Base(program) != string(product) { // MariaDB installs a link with the name mysqld
 		return nil, fmt.Errorf("%s %w", product, ErrNotInstalled)
 	}
-	addrs, err := freeport.Addresses(1)
+	addrs, err := drillkit.FreeAddresses(1)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/spexio/spex/internal/sys/freeport"
+	"github.com/spexio/spex/internal/drill/drillkit"
 	"github.com/spexio/spex/internal/testkit/launch"
 )
 
@@ -47,7 +47,7 @@ func (s *Server) Pooler(password string, roles ...string) (*Pooler, error) {
 	if err != nil {
 		return nil, ErrNoPooler
 	}
-	addrs, err := freeport.Addresses(1)
+	addrs, err := drillkit.FreeAddresses(1)
 	if err != nil {
 		return nil, err
 	}

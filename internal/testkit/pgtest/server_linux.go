@@ -14,7 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/spexio/spex/internal/sys/freeport"
+	"github.com/spexio/spex/internal/drill/drillkit"
 )
 
 // ErrNotInstalled says that the programs were not found.
@@ -58,7 +58,7 @@ func prepare(settings []string) (*Server, error) {
 // freePort returns a port that is free on 127.0.0.1, where the server listens, and that no other server of this process has had.
 func freePort() (string, error) {
 	for {
-		addrs, err := freeport.Addresses(1)
+		addrs, err := drillkit.FreeAddresses(1)
 		if err != nil {
 			return "", err
 		}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/model"
-	"github.com/spexio/spex/internal/verdict/debt"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -56,7 +55,7 @@ func Less(c *typesv1.Consequences, withdrawn uint64) (_ *typesv1.Consequences, o
 	if withdrawn == 0 {
 		return c, 0
 	}
-	left, owed := debt.Net(c.GetCount(), withdrawn)
+	left, owed := Net(c.GetCount(), withdrawn)
 	if left == 0 {
 		return nil, owed
 	}

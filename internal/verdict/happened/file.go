@@ -13,7 +13,7 @@ import (
 
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -39,9 +39,9 @@ func Write(ctx context.Context, from Source, modelPath string, info *spexv1.Mode
 	}
 	switch {
 	case err != nil:
-		return atomicfile.WriteFile(Path(modelPath), []byte(unknownPrefix+err.Error()+"\n"), 0o644)
+		return safefile.WriteFile(Path(modelPath), []byte(unknownPrefix+err.Error()+"\n"), 0o644)
 	case ok:
-		return atomicfile.WriteFile(Path(modelPath), content.Bytes(), 0o644)
+		return safefile.WriteFile(Path(modelPath), content.Bytes(), 0o644)
 	}
 	if err := os.Remove(Path(modelPath)); !errors.Is(err, fs.ErrNotExist) {
 		return err

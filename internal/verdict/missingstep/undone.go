@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/verdict/rounds"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -162,13 +161,13 @@ func (list undoBudgets) addRepeats(reached pathSet, action string, w *pathSet) (
 	return repeats
 }
 
-// BoundedUndone shortens a list of undone steps to at most rounds.Exact. It keeps the newest, and a first step without an action stands for
+// BoundedUndone shortens a list of undone steps to at most ExactRounds. It keeps the newest, and a first step without an action stands for
 // the rest.
 func BoundedUndone(steps []*typesv1.UndoneStep) []*typesv1.UndoneStep {
-	if len(steps) <= rounds.Exact {
+	if len(steps) <= ExactRounds {
 		return steps
 	}
-	return append([]*typesv1.UndoneStep{{}}, steps[len(steps)-rounds.Exact+1:]...)
+	return append([]*typesv1.UndoneStep{{}}, steps[len(steps)-ExactRounds+1:]...)
 }
 
 // mergeUndone changes u in place, so that it also covers the undone steps of a newer lost commit.

@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/internal/verdict/debt"
+	"github.com/spexio/spex/internal/verdict/deviationsum"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -19,7 +19,7 @@ func Count(c *typesv1.RuleCounts, f *typesv1.Finding, now time.Time) {
 	}
 	switch {
 	case f.Withdrawn && f.Kind == Unchecked:
-		c.Unchecked, c.UncheckedWithdrawn = debt.Net(c.Unchecked, c.UncheckedWithdrawn+1)
+		c.Unchecked, c.UncheckedWithdrawn = deviationsum.Net(c.Unchecked, c.UncheckedWithdrawn+1)
 	case f.Withdrawn:
 		c.Withdrawn++
 	case f.Kind == Unchecked:
@@ -49,8 +49,8 @@ func Sum(a, b *typesv1.RuleCounts) *typesv1.RuleCounts {
 		ListedElsewhereWithdrawn: a.GetListedElsewhereWithdrawn() + b.GetListedElsewhereWithdrawn(),
 	}
 	if a != nil && b != nil { // a copy of one shard's counts stays as it is
-		sum.Passed, sum.PassedWithdrawn = debt.Net(sum.Passed, sum.PassedWithdrawn)
-		sum.Unchecked, sum.UncheckedWithdrawn = debt.Net(sum.Unchecked, sum.UncheckedWithdrawn)
+		sum.Passed, sum.PassedWithdrawn = deviationsum.Net(sum.Passed, sum.PassedWithdrawn)
+		sum.Unchecked, sum.UncheckedWithdrawn = deviationsum.Net(sum.Unchecked, sum.UncheckedWithdrawn)
 	}
 	return sum
 }
@@ -58,7 +58,7 @@ func Sum(a, b *typesv1.RuleCounts) *typesv1.RuleCounts {
 // UncheckedUnderRule returns how many of the unchecked findings that c counts belong to the rule's own entry in the list of deviations. c
 // may be nil.
 func UncheckedUnderRule(c *typesv1.RuleCounts) uint64 {
-	elsewhere, _ := debt.Net(c.GetListedElsewhere(), c.GetListedElsewhereWithdrawn())
+	elsewhere, _ := deviationsum.Net(c.GetListedElsewhere(), c.GetListedElsewhereWithdrawn())
 	return c.GetUnchecked() - min(c.GetUnchecked(), elsewhere)
 }
 

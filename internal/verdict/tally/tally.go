@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/model"
-	"github.com/spexio/spex/internal/verdict/debt"
+	"github.com/spexio/spex/internal/verdict/deviationsum"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -121,7 +121,7 @@ func (c Counts) Withdraw(spec Spec, version uint64, t model.Transition, at int64
 		one = &tally{first: at, last: at}
 		all.of[t] = one
 	}
-	one.count, one.withdrawn = debt.Net(one.count, one.withdrawn+1)
+	one.count, one.withdrawn = deviationsum.Net(one.count, one.withdrawn+1)
 	minute := at / int64(time.Minute)
 	all.unmark(&one.minutes, minute)
 	all.unmark(&one.hours, minute/60)

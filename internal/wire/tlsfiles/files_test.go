@@ -11,16 +11,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/spexio/spex/internal/wire/certs"
 )
 
 // start is the present time of the tests without a clock of their own.
 var start = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-func authority(t *testing.T) certs.Pair {
+func authority(t *testing.T) Pair {
 	t.Helper()
-	ca, err := certs.Authority(certs.Request{Now: start})
+	ca, err := NewAuthority(CertRequest{Now: start})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,9 +26,9 @@ func authority(t *testing.T) certs.Pair {
 }
 
 // leaf returns a certificate for 127.0.0.1 and the nodes of the cluster "c".
-func leaf(t *testing.T, ca certs.Pair, change func(*certs.Request)) certs.Pair {
+func leaf(t *testing.T, ca Pair, change func(*CertRequest)) Pair {
 	t.Helper()
-	r := certs.Request{Name: "leaf", Hosts: []string{"n1.example.com", "127.0.0.1"}, Now: start}
+	r := CertRequest{Name: "leaf", Hosts: []string{"n1.example.com", "127.0.0.1"}, Now: start}
 	if change != nil {
 		change(&r)
 	}
@@ -49,7 +47,7 @@ func write(t *testing.T, file string, data ...[]byte) {
 }
 
 // filesIn returns names in a new directory, with a certificate, its key and an authority in the files.
-func filesIn(t *testing.T, p, ca certs.Pair) Names {
+func filesIn(t *testing.T, p, ca Pair) Names {
 	t.Helper()
 	dir := t.TempDir()
 	n := Names{Cert: filepath.Join(dir, "leaf.crt"), Key: filepath.Join(dir, "leaf.key"), CA: filepath.Join(dir, "ca.crt")}
@@ -124,7 +122,7 @@ func TestCertificatesBeforeTheirTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := files.Current()
-	later := leaf(t, ca, func(r *certs.Request) { r.Now = start.Add(2 * day) })
+	later := leaf(t, ca, func(r *CertRequest) { r.Now = start.Add(2 * day) })
 	write(t, names.Cert, later.Cert)
 	write(t, names.Key, later.Key)
 	if err := files.Reload(); err == nil || !strings.Contains(err.Error(), "is valid only from 2026-03-03") {
@@ -137,7 +135,7 @@ func TestCertificatesBeforeTheirTime(t *testing.T) {
 	if err := files.Reload(); err != nil || !files.Current().Certificate.Leaf.Equal(later.Leaf) {
 		t.Errorf("the certificate is not in use when its time has come: %v", err)
 	}
-	expired := leaf(t, ca, func(r *certs.Request) { r.Life = day })
+	expired := leaf(t, ca, func(r *CertRequest) { r.Life = day })
 	write(t, names.Cert, expired.Cert)
 	write(t, names.Key, expired.Key)
 	if err := files.Reload(); err == nil || !strings.Contains(err.Error(), "has expired") {
@@ -167,11 +165,11 @@ func (l *sharedLog) String() string {
 // day.
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ca, err := certs.Authority(certs.Request{Now: time.Now()})
+		ca, err := NewAuthority(CertRequest{Now: time.Now()})
 		if err != nil {
 			t.Fatal(err)
 		}
-		old := leaf(t, ca, func(r *certs.Request) { r.Now, r.Life = time.Now(), warnBefore+time.Hour })
+		old := leaf(t, ca, func(r *CertRequest) { r.Now, r.Life = time.Now(), warnBefore+time.Hour })
 		names := filesIn(t, old, ca)
 		var log sharedLog
 		files, err := Open(names, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
@@ -194,7 +192,7 @@ func TestWatch(t *testing.T) {
 			t.Errorf("%d warnings in a day and an hour, want 2:\n%s", n, &log)
 		}
 
-		next := leaf(t, ca, func(r *certs.Request) { r.Now = time.Now() })
+		next := leaf(t, ca, func(r *CertRequest) { r.Now = time.Now() })
 		write(t, names.Cert, next.Cert)
 		write(t, names.Key, next.Key)
 		time.Sleep(pollEvery + time.Second)

@@ -17,8 +17,6 @@ import (
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
-
-	"github.com/spexio/spex/internal/wire/certs"
 )
 
 // meet lets a client connect to a server, and returns what each of them says about it. A client that is
@@ -73,7 +71,7 @@ func meet(t *testing.T, acceptor *Acceptor, client credentials.TransportCredenti
 
 func TestHandshakes(t *testing.T) {
 	ca, other := authority(t), authority(t)
-	open := func(p, trusts certs.Pair) *Files {
+	open := func(p, trusts Pair) *Files {
 		t.Helper()
 		files, err := Open(filesIn(t, p, trusts), Options{Now: func() time.Time { return start }})
 		if err != nil {
@@ -83,20 +81,20 @@ func TestHandshakes(t *testing.T) {
 	}
 	day := 24 * time.Hour
 	good := open(leaf(t, ca, nil), ca)
-	program, err := ca.Client(certs.Request{Name: "billing", Now: start})
+	program, err := ca.Client(CertRequest{Name: "billing", Now: start})
 	if err != nil {
 		t.Fatal(err)
 	}
 	billing := open(program, ca)
-	trustOnly := func(ca certs.Pair) *Files {
+	trustOnly := func(ca Pair) *Files {
 		files, err := Open(Names{CA: filesIn(t, ca, ca).CA}, Options{Now: func() time.Time { return start }})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return files
 	}
-	expired := leaf(t, ca, func(r *certs.Request) { r.Now = start.Add(-400 * day) })
-	future := leaf(t, ca, func(r *certs.Request) { r.Now = start.Add(400 * day) })
+	expired := leaf(t, ca, func(r *CertRequest) { r.Now = start.Add(-400 * day) })
+	future := leaf(t, ca, func(r *CertRequest) { r.Now = start.Add(400 * day) })
 	const nodes = "node.c.spex"
 
 	tests := []struct {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/wire/certs"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 )
 
 // CertJSON is the result of spex cert.
@@ -57,12 +57,12 @@ func (o *certOptions) signerFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&o.ca, "signer", "ca", "`name` of the CA's files without .crt and .key")
 }
 
-func (o *certOptions) request(a *cli.App, name string) (certs.Request, error) {
+func (o *certOptions) request(a *cli.App, name string) (tlsfiles.CertRequest, error) {
 	const most = 100 * 365
 	if o.days < 1 || o.days > most {
-		return certs.Request{}, cli.Usagef("--days %d: use 1 to %d", o.days, most)
+		return tlsfiles.CertRequest{}, cli.Usagef("--days %d: use 1 to %d", o.days, most)
 	}
-	return certs.Request{Name: name, Life: time.Duration(o.days) * 24 * time.Hour, Now: a.Now()}, nil
+	return tlsfiles.CertRequest{Name: name, Life: time.Duration(o.days) * 24 * time.Hour, Now: a.Now()}, nil
 }
 
 func newCertCACommand(a *cli.App) *cobra.Command {
@@ -77,11 +77,11 @@ func newCertCACommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p, err := certs.Authority(r)
+			p, err := tlsfiles.NewAuthority(r)
 			return o.write(a, p, err)
 		},
 	}
-	o.flags(cmd, "ca", certs.AuthorityLife)
+	o.flags(cmd, "ca", tlsfiles.AuthorityLife)
 	return cmd
 }
 
@@ -116,7 +116,7 @@ serverAuth and clientAuth. Append any intermediate certificates to its file.`,
 				return err
 			}
 			r.Hosts = hosts
-			ca, err := certs.Load(o.ca+".crt", o.ca+".key")
+			ca, err := tlsfiles.LoadPair(o.ca+".crt", o.ca+".key")
 			if err != nil {
 				return noAuthority(err)
 			}
@@ -127,7 +127,7 @@ serverAuth and clientAuth. Append any intermediate certificates to its file.`,
 	cmd.Flags().StringVar(&cluster, "cluster", "spex", "`name` of the cluster, as in spex server")
 	cmd.Flags().StringSliceVar(&hosts, "host", []string{"localhost", "127.0.0.1"}, "`name` or IP address at which clients reach the node, repeatable")
 	o.signerFlag(cmd)
-	o.flags(cmd, "node", certs.LeafLife)
+	o.flags(cmd, "node", tlsfiles.LeafLife)
 	return cmd
 }
 
@@ -153,7 +153,7 @@ caller also sends a token, the token counts.`,
 			if err != nil {
 				return err
 			}
-			ca, err := certs.Load(o.ca+".crt", o.ca+".key")
+			ca, err := tlsfiles.LoadPair(o.ca+".crt", o.ca+".key")
 			if err != nil {
 				return noAuthority(err)
 			}
@@ -165,7 +165,7 @@ caller also sends a token, the token counts.`,
 		},
 	}
 	o.signerFlag(cmd)
-	o.flags(cmd, "", certs.LeafLife)
+	o.flags(cmd, "", tlsfiles.LeafLife)
 	cmd.Flags().Lookup("out").Usage += "; empty: NAME"
 	return cmd
 }
@@ -175,7 +175,7 @@ func noAuthority(err error) error {
 }
 
 // write writes the two files, and says until when the certificate is valid.
-func (o *certOptions) write(a *cli.App, p certs.Pair, err error) error {
+func (o *certOptions) write(a *cli.App, p tlsfiles.Pair, err error) error {
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/wire/certs"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 )
 
 // GossipKeysJSON is the result of spex cert gossip.
@@ -26,7 +26,7 @@ Only its owner may read the file.`,
 		Example: "  spex cert gossip",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			if err := certs.Create(out, NewGossipKey(), 0o600); err != nil {
+			if err := tlsfiles.CreatePair(out, NewGossipKey(), 0o600); err != nil {
 				return err
 			}
 			return a.Emit(GossipKeysJSON{File: out}, func(w io.Writer, _ cli.Painter) {

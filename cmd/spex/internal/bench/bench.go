@@ -15,7 +15,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/sys/allocated"
+	"github.com/spexio/spex/internal/sys/procstat"
 )
 
 const (
@@ -297,7 +297,7 @@ func measure(ctx context.Context, a *cli.App, run *run, servers []int) (ResultJS
 	if err := run.prepare(ctx); err != nil {
 		return ResultJSON{}, err
 	}
-	bytesBefore, err := allocated.Bytes(ctx, run.flags.metricsAddrs)
+	bytesBefore, err := procstat.AllocatedBytes(ctx, run.flags.metricsAddrs)
 	if err != nil {
 		return ResultJSON{}, err
 	}
@@ -315,7 +315,7 @@ func measure(ctx context.Context, a *cli.App, run *run, servers []int) (ResultJS
 		return ResultJSON{}, err
 	}
 	out := run.result(took, before, readUsage(servers))
-	bytes, err := allocated.Bytes(ctx, run.flags.metricsAddrs)
+	bytes, err := procstat.AllocatedBytes(ctx, run.flags.metricsAddrs)
 	out.ServerBytes = math.Round((bytes - bytesBefore) / float64(max(1, out.Transitions)))
 	return out, err
 }

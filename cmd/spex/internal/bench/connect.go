@@ -10,7 +10,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/sys/cputime"
+	"github.com/spexio/spex/internal/sys/procstat"
 	wire "github.com/spexio/spex/internal/wire/protocol"
 )
 
@@ -54,7 +54,7 @@ func (f *flags) processes(addrs []string) []int {
 	if len(f.servers) > 0 {
 		return f.servers
 	}
-	return cputime.Listeners(addrs)
+	return procstat.Listeners(addrs)
 }
 
 func connectEtcd(ctx context.Context, a *cli.App, f flags) (target, error) {

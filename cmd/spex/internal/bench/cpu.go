@@ -4,7 +4,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/spexio/spex/internal/sys/cputime"
+	"github.com/spexio/spex/internal/sys/procstat"
 )
 
 // usage is the processor time that processes had used at one moment.
@@ -17,9 +17,9 @@ type usage struct {
 // readUsage reads the processor time of this process and of servers. It leaves out what it cannot read.
 func readUsage(servers []int) usage {
 	u := usage{servers: map[int]time.Duration{}}
-	u.own, _ = cputime.Of(os.Getpid())
+	u.own, _ = procstat.ProcessorTime(os.Getpid())
 	for _, pid := range servers {
-		if used, err := cputime.Of(pid); err == nil {
+		if used, err := procstat.ProcessorTime(pid); err == nil {
 			u.servers[pid] = used
 		}
 	}

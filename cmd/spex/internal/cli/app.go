@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/sys/asyncwriter"
 )
 
 // App is one run of the program: its streams and environment, and the options that every command has.
@@ -44,7 +43,7 @@ type App struct {
 	// started is set when the body of a command begins. Errors before that are about the command line.
 	started bool
 	// detached has the streams of Detach.
-	detached []*asyncwriter.Writer
+	detached []*asyncWriter
 }
 
 // Options are the flags that every command takes.

@@ -7,8 +7,6 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
-
-	"github.com/spexio/spex/internal/sys/asyncwriter"
 )
 
 // flushPatience is how long a command that ends waits for the readers of its last lines.
@@ -36,7 +34,7 @@ func (a *App) DetachStderr(lost func(lines int) []byte) {
 }
 
 func (a *App) async(to io.Writer, lost func(lines int) []byte) io.Writer {
-	w := asyncwriter.New(to, lost)
+	w := newAsyncWriter(to, lost)
 	a.detached = append(a.detached, w)
 	return w
 }

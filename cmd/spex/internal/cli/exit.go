@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/text/steptext"
-	"github.com/spexio/spex/internal/text/termtext"
 )
 
 // The exit statuses. Scripts depend on them, so they must not change.
@@ -76,7 +76,7 @@ func (a *App) report(err error) int {
 		return ExitNo
 	case errors.As(err, &usage), !a.started:
 		// cobra suggests commands in lines of their own. It quotes what the user wrote.
-		a.Notef("spex: %s", Painted(termtext.Lines(err.Error())))
+		a.Notef("spex: %s", Painted(safetext.Lines(err.Error())))
 		if a.command != nil {
 			a.Notef("Usage: %s", a.command.UseLine())
 			a.Notef("Try '%s --help'.", a.command.CommandPath())
@@ -94,7 +94,7 @@ func (a *App) Describe(err error) string {
 	if errors.Is(err, context.Canceled) {
 		return "interrupted"
 	}
-	text := strings.TrimPrefix(termtext.Error(err), "spex: ")
+	text := strings.TrimPrefix(safetext.Error(err), "spex: ")
 	hint := hintFor(err)
 	var failure *client.Error
 	var partial *client.PartialError
@@ -104,7 +104,7 @@ func (a *App) Describe(err error) string {
 	}
 	if errors.As(err, &failure) {
 		// The code of the reason is for programs, the message for people.
-		text = strings.Replace(text, termtext.Visible(failure.Error()), termtext.Visible(failure.Message), 1)
+		text = strings.Replace(text, safetext.Visible(failure.Error()), safetext.Visible(failure.Message), 1)
 		if errors.As(err, &insecure) {
 			return "no connection with TLS: " + insecure.Problem
 		}
@@ -115,7 +115,7 @@ func (a *App) Describe(err error) string {
 		}
 		if why, ok := unreachable(failure); ok {
 			text = "no server answers at " + strings.Join(addrs, ", ")
-			hint = termtext.Visible(why) + "; start one with 'spex dev' or 'spex server', or give --addr"
+			hint = safetext.Visible(why) + "; start one with 'spex dev' or 'spex server', or give --addr"
 		}
 	}
 	text = steptext.Prose(text)

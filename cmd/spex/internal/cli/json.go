@@ -7,7 +7,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 // WriteJSON writes one indented JSON document with a final newline.
@@ -18,7 +18,7 @@ func WriteJSONLine(w io.Writer, value any) error { return writeJSON(w, value, ""
 
 // writeJSON writes JSON that is exact for a parser and harmless on a terminal.
 func writeJSON(w io.Writer, value any, prefix, indent string) error {
-	enc := json.NewEncoder(termtext.JSONWriter(w))
+	enc := json.NewEncoder(safetext.JSONWriter(w))
 	// Names of states contain '>' and '&', and the output is not for HTML.
 	enc.SetEscapeHTML(false)
 	enc.SetIndent(prefix, indent)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 // Emit writes a result to stdout: with --output json the JSON of value, otherwise the text that draw
@@ -144,7 +144,7 @@ func (t *Table) Note(text string) {
 
 // markdown writes the table in Markdown, and its notes as a list below it.
 func (t *Table) markdown(w io.Writer) {
-	escape := func(s string) string { return termtext.Markdown(strings.ReplaceAll(s, "\n", " ")) }
+	escape := func(s string) string { return safetext.Markdown(strings.ReplaceAll(s, "\n", " ")) }
 	line := func(cells []string) { fmt.Fprintf(w, "| %s |\n", strings.Join(cells, " | ")) }
 	line(t.header)
 	rule := make([]string, len(t.header))

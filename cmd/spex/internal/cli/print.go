@@ -5,8 +5,8 @@ import (
 	"io"
 	"strings"
 
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/text/steptext"
-	"github.com/spexio/spex/internal/text/termtext"
 )
 
 // Painted is text that is ready for a terminal: only the program chose its colours and line breaks.
@@ -42,7 +42,7 @@ func Sprintf(format string, args ...any) Painted {
 }
 
 // readable prepares a text for people: it has words for the reserved names of actions, and cannot control a terminal.
-func readable(text string) string { return termtext.Visible(steptext.Prose(text)) }
+func readable(text string) string { return safetext.Visible(steptext.Prose(text)) }
 
 // escaped formats its value and escapes the result.
 type escaped struct{ value any }
@@ -50,7 +50,7 @@ type escaped struct{ value any }
 // Format implements fmt.Formatter.
 func (e escaped) Format(s fmt.State, verb rune) {
 	if err, ok := e.value.(error); ok && verb != 'q' {
-		_, _ = io.WriteString(s, steptext.Prose(termtext.Error(err)))
+		_, _ = io.WriteString(s, steptext.Prose(safetext.Error(err)))
 		return
 	}
 	_, _ = io.WriteString(s, readable(fmt.Sprintf(fmt.FormatString(s, verb), e.value)))
@@ -74,6 +74,6 @@ func (a *App) WriteDocument(write func(w io.Writer) error) error {
 	if err := write(&text); err != nil {
 		return err
 	}
-	_, err := io.WriteString(a.Stdout, termtext.Lines(text.String()))
+	_, err := io.WriteString(a.Stdout, safetext.Lines(text.String()))
 	return err
 }

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 // progressEvery is how often the progress line is drawn.
@@ -37,7 +37,7 @@ func (p *progress) draw(w io.Writer, line func() string) {
 	for {
 		select {
 		case <-tick.C:
-			fmt.Fprint(w, clear+termtext.Visible(line()))
+			fmt.Fprint(w, clear+safetext.Visible(line()))
 		case <-p.done:
 			fmt.Fprint(w, clear)
 			return

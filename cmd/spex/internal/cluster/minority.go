@@ -3,14 +3,14 @@ package cluster
 import (
 	"fmt"
 
-	"github.com/spexio/spex/internal/wire/majority"
+	"github.com/spexio/spex/internal/wire/protocol"
 )
 
 // minorityProblem returns a warning if the node that gave the status reaches no majority of the members, and otherwise "".
 // Such a node cannot tell whether the others are down, or serve without it.
 func minorityProblem(s StatusJSON) string {
 	self := s.NodeID
-	view := majority.View{}
+	view := protocol.MajorityView{}
 	for _, n := range s.Nodes {
 		if n.ID == s.NodeID {
 			self = nodeLabel(n.ID, n.Name)

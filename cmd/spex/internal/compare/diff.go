@@ -11,7 +11,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/lts"
 	"github.com/spexio/spex/internal/lts/explain"
-	"github.com/spexio/spex/internal/spec/specdiff"
+	"github.com/spexio/spex/internal/spec"
 )
 
 // equivalenceValue is a flag for an equivalence.
@@ -155,7 +155,7 @@ command line, and 3 when a file cannot be read or the result is not found within
 		}
 		doc := reportDocument(args[0], args[1], r, o)
 		if left.checks != nil && right.checks != nil {
-			doc.NotCompared = specdiff.Lines(left.checks, right.checks)
+			doc.NotCompared = spec.Differences(left.checks, right.checks)
 		}
 		err = writeReport(a, flags, doc, func(w io.Writer, p cli.Painter, d drawing) { drawReport(w, p, d, doc, o) })
 		if err != nil {

@@ -11,18 +11,18 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/cmd/spex/internal/look"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/lts"
 	"github.com/spexio/spex/internal/lts/hml"
 	"github.com/spexio/spex/internal/lts/ltsfile"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 	"github.com/spexio/spex/internal/text/steptext"
 )
 
 // NewLTSCommand returns the command spex lts.
 func NewLTSCommand(a *cli.App) *cobra.Command {
 	var drawn systemOptions
-	draw := look.NewSystemDrawCommand(a, func(path string) (*lts.System, error) {
+	draw := view.NewSystemDrawCommand(a, func(path string) (*lts.System, error) {
 		f, err := loadSystem(a, path, drawn)
 		if err != nil {
 			return nil, err
@@ -182,7 +182,7 @@ func (f *outputFlags) write(a *cli.App, source, path string, s *lts.System) erro
 	if path == inputs.Stdio {
 		return a.WriteDocument(fill)
 	}
-	return atomicfile.Write(path, 0o644, fill)
+	return safefile.Write(path, 0o644, fill)
 }
 
 // renamed returns a system whose visible actions have other names.
@@ -342,5 +342,5 @@ func writeSpec(a *cli.App, source, path string, system *lts.System) error {
 	if path == inputs.Stdio {
 		return a.WriteDocument(func(w io.Writer) error { _, err := w.Write(text); return err })
 	}
-	return atomicfile.WriteFile(path, text, 0o644)
+	return safefile.WriteFile(path, text, 0o644)
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/lts/explain"
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/text/steptext"
-	"github.com/spexio/spex/internal/text/termtext"
 )
 
 // The text shows this many steps from the beginning and the end of a long run. JSON has all steps.
@@ -91,7 +91,7 @@ func (r *reportWriter) code(text string) {
 		for strings.Contains(text, fence) {
 			fence += "`"
 		}
-		cli.Printf(r.w, "%s\n%s\n%s\n", fence, cli.Painted(termtext.Lines(text)), fence)
+		cli.Printf(r.w, "%s\n%s\n%s\n", fence, cli.Painted(safetext.Lines(text)), fence)
 		return
 	}
 	for _, line := range strings.Split(text, "\n") {
@@ -104,7 +104,7 @@ func (r *reportWriter) text(text string) string {
 	if !r.p.Markdown {
 		return text
 	}
-	return termtext.Markdown(steptext.Prose(text))
+	return safetext.Markdown(steptext.Prose(text))
 }
 
 // name formats the name of an action or a state, or a code.

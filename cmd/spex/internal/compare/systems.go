@@ -15,7 +15,6 @@ import (
 	"github.com/spexio/spex/internal/lts/ltsfile"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/spec/specdiff"
 	"github.com/spexio/spex/internal/spec/specfile"
 )
 
@@ -90,7 +89,7 @@ func (out *systemFile) read(o systemOptions) error {
 		if err != nil {
 			return err
 		}
-		out.System, out.internal, out.checks = s.LTS(), spec.Internal, specdiff.All(s)
+		out.System, out.internal, out.checks = s.LTS(), spec.Internal, spec.DescribeAll(s)
 		return nil
 	case ".spex":
 		m, err := model.Decode(path, f)

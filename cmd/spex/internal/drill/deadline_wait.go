@@ -13,7 +13,7 @@ import (
 	"github.com/spexio/spex/internal/drill"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 // searchPause is the shortest time between two searches for open deadlines.
@@ -122,7 +122,7 @@ func (w deadlineWait) conclude(found []openDeadlines) (r deadlineResult) {
 			r.expired = cmp.Or(r.expired, short)
 		}
 		if open.cutShort || open.inFault.count+open.others.count > 0 {
-			r.lines = append(r.lines, termtext.Visible("NOT JUDGED: "+name+": "+w.describe(open)))
+			r.lines = append(r.lines, safetext.Visible("NOT JUDGED: "+name+": "+w.describe(open)))
 		}
 		inFault.add(open.inFault)
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/drill"
 	"github.com/spexio/spex/internal/drill/drillkit"
-	"github.com/spexio/spex/internal/sys/freeport"
 )
 
 // drillCluster is a cluster of processes of this program, on loopback. It has TLS and tokens, as in production.
@@ -113,7 +112,7 @@ func startDrillCluster(ctx context.Context, a *cli.App, f *drillFlags) (_ *drill
 			err = errors.Join(err, d.close(true))
 		}
 	}()
-	ports, err := freeport.Addresses(3 * f.dev)
+	ports, err := drillkit.FreeAddresses(3 * f.dev)
 	if err != nil {
 		return nil, err
 	}

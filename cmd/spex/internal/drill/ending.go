@@ -9,7 +9,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/drill"
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 // awaitEnd waits, after the last fault, for what may still show or withdraw a deviation: sources, deadlines and late steps. The end of ctx
@@ -63,7 +63,7 @@ func checkServices(ctx context.Context, breaker drill.Breaker, found *drill.Devi
 			unknown = fmt.Errorf("service %s still has the fault %s at the end of the drill: read the output of its agent", name, answer.Now)
 		case answer.Trouble != "":
 			dead = append(dead, name)
-			found.Checked = append(found.Checked, fmt.Sprintf("SERVICE %s DOES NOT RUN ANY MORE: %s", name, termtext.Visible(answer.Trouble)))
+			found.Checked = append(found.Checked, fmt.Sprintf("SERVICE %s DOES NOT RUN ANY MORE: %s", name, safetext.Visible(answer.Trouble)))
 		}
 	}
 	if len(dead) > 0 {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/drill"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 // checkWritable returns an error if a file cannot be written. It runs before anything is broken.
@@ -62,7 +62,7 @@ func (f *drillFlags) writeHistory(h *drill.History, final *drill.Final) error {
 	if f.history == "" {
 		return nil
 	}
-	return atomicfile.Write(f.history, 0o644, func(w io.Writer) error {
+	return safefile.Write(f.history, 0o644, func(w io.Writer) error {
 		return json.NewEncoder(w).Encode(struct {
 			*drill.History
 			Final *drill.Final `json:"final"`

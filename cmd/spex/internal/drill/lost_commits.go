@@ -7,7 +7,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 // shownLosses is how many lost commits the text of a report lists.
@@ -64,7 +64,7 @@ func lostLines(lost *view.LostListJSON) (lines []string) {
 	}
 	lines = append(lines, "LOST COMMITS during the drill: "+lost.Summary())
 	for _, l := range list[:min(len(list), shownLosses)] {
-		lines = append(lines, termtext.Visible(fmt.Sprintf("  %s/%s  %s  %s  %s", l.Namespace, l.Spec, l.ID, l.Source, l.ShowSteps())))
+		lines = append(lines, safetext.Visible(fmt.Sprintf("  %s/%s  %s  %s  %s", l.Namespace, l.Spec, l.ID, l.Source, l.ShowSteps())))
 	}
 	if len(list) > shownLosses {
 		lines = append(lines, fmt.Sprintf("  and %d more: see 'spex outbox lost'", len(list)-shownLosses))

@@ -8,7 +8,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/drill"
 	"github.com/spexio/spex/internal/report/triage"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -19,7 +19,7 @@ func (s *standing) possible() (lines []string) {
 			if view.IsPossible(b) {
 				words := strings.TrimSpace(b.GetText()+" "+triage.Evidence(b)) + " " + b.GetAdvice()
 				text := fmt.Sprintf("%s/%s: %s: %s", key.namespace, key.name, b.GetId(), words)
-				lines = append(lines, termtext.Visible(text))
+				lines = append(lines, safetext.Visible(text))
 			}
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 // seenProcess is what the system reports about a process.
@@ -94,7 +94,7 @@ func (p seenProcess) String() string {
 	if len(command) > maxShownCommand {
 		command = append(command[:maxShownCommand], '…')
 	}
-	return fmt.Sprintf("%d (%s)", p.pid, termtext.Visible(string(command)))
+	return fmt.Sprintf("%d (%s)", p.pid, safetext.Visible(string(command)))
 }
 
 // lookEvery is the time between two checks of await.

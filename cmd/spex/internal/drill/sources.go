@@ -8,7 +8,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/report/triage"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -43,7 +43,7 @@ func (s *standing) unreadOutboxes() (lines []string) {
 		for _, b := range s.lists[key].GetBlindSpots() {
 			if triage.IsUnreadOutbox(b) {
 				text := fmt.Sprintf("%s/%s: %s Its rows may withdraw deviations.", key.namespace, key.name, b.GetText())
-				lines = append(lines, termtext.Visible(text))
+				lines = append(lines, safetext.Visible(text))
 			}
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/internal/accepting"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/spec"
@@ -49,7 +48,7 @@ func Advise(ctx context.Context, c *client.Client, d *spexv1.DeviationInfo) Advi
 	right := "the step is right"
 	force := ""
 	if d.GetConformance() == conformance.Forbidden {
-		if !accepting.Learned(ctx, c, client.Review{Spec: d.GetSpec()}) {
+		if !view.Learned(ctx, c, client.Review{Spec: d.GetSpec()}) {
 			if d.GetConsequences().GetCount() > 0 {
 				right += ", and so are the steps that it led to"
 			}

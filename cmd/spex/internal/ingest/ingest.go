@@ -31,7 +31,7 @@ import (
 	"github.com/spexio/spex/internal/server/metrics"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/ledger"
-	"github.com/spexio/spex/internal/wire/connlimit"
+	"github.com/spexio/spex/internal/wire/capacity"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -316,7 +316,7 @@ func serveMonitors(p *ingest.Pipeline, address string, log *slog.Logger) (stop f
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(p.Collector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	limited := connlimit.New(listener, connlimit.Monitors.Limit(), log)
+	limited := capacity.LimitListener(listener, capacity.Monitors.Limit(), log)
 	server := &http.Server{
 		Handler:           limited.Handler(metrics.NewHandler(metrics.HandlerOptions{Gatherer: registry, Ready: p.Ready, Logger: log})),
 		ReadHeaderTimeout: 10 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 5 * time.Minute,

@@ -11,7 +11,7 @@ import (
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/outbox"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 // OutboxOptions choose an outbox in the place of a mapping.
@@ -178,8 +178,8 @@ func (list outboxRefusedJSON) draw(w io.Writer, table string) {
 		return
 	}
 	for _, row := range list.Rows {
-		cli.Printf(w, "n=%d  %s  %s\n", row.N, cli.ShowTime(row.Created), termtext.Visible(row.Step))
-		cli.Printf(w, "  %s\n", termtext.Visible(row.Reason))
+		cli.Printf(w, "n=%d  %s  %s\n", row.N, cli.ShowTime(row.Created), safetext.Visible(row.Step))
+		cli.Printf(w, "  %s\n", safetext.Visible(row.Reason))
 	}
 	cli.Printf(w, "\n%d of %s refused. Once the cause is gone, send them again:\n", len(list.Rows), cli.Plural(list.Total, "row"))
 	cli.Printf(w, "  UPDATE %s SET refused = NULL WHERE refused IS NOT NULL;\n", table)

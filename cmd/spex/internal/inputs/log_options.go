@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 )
 
 // LogOptions are the flags for the log of a node.
@@ -33,7 +33,7 @@ func (l *LogOptions) Logger(w io.Writer) (*slog.Logger, error) {
 	case "text":
 		return slog.New(slog.NewTextHandler(w, opts)), nil
 	case "json":
-		return slog.New(slog.NewJSONHandler(termtext.JSONWriter(w), opts)), nil
+		return slog.New(slog.NewJSONHandler(safetext.JSONWriter(w), opts)), nil
 	}
 	return nil, cli.Usagef("--log-format %q: use text or json", l.Format)
 }

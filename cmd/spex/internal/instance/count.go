@@ -8,7 +8,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/typos"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -52,7 +52,7 @@ With --where, the command reads the instances that match, as 'spex instance list
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
-				selection := typos.Selection{Spec: filter.Spec, Where: filter.Where}
+				selection := view.SelectionTypos{Spec: filter.Spec, Where: filter.Where}
 				selection.WarnOfConstants(cmd.Context(), a, c)
 				counts, err := c.Count(cmd.Context(), filter)
 				var partial *client.PartialError

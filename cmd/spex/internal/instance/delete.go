@@ -11,7 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/typos"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 )
 
 func newInstanceDeleteCommand(a *cli.App) *cobra.Command {
@@ -87,7 +87,7 @@ func deleteInstance(ctx context.Context, a *cli.App, c *client.Client, id string
 // deleteMatching deletes the instances that filter selects. It shows the result even if some could not
 // be deleted.
 func deleteMatching(ctx context.Context, a *cli.App, c *client.Client, filter client.DeleteFilter) error {
-	selection := typos.Selection{Spec: filter.Spec, State: filter.State, Where: filter.Where}
+	selection := view.SelectionTypos{Spec: filter.Spec, State: filter.State, Where: filter.Where}
 	selection.WarnOfConstants(ctx, a, c)
 	var sofar atomic.Pointer[client.Deletion]
 	sofar.Store(&client.Deletion{})

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/typos"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -103,7 +103,7 @@ docs/security.md#what-stays has the whole list.`,
 func (o eraseOptions) run(ctx context.Context, a *cli.App, c *client.Client) error {
 	out := erasureJSON{Namespace: a.Namespace(), DryRun: o.filter.DryRun, Absent: []string{}, WaitingShards: []uint32{}, Nodes: []nodeErasureJSON{}}
 	if !o.status {
-		typos.Selection{Where: o.filter.Where}.WarnOfConstants(ctx, a, c)
+		view.SelectionTypos{Where: o.filter.Where}.WarnOfConstants(ctx, a, c)
 		begun, err := c.Erase(ctx, o.filter)
 		var partial *client.PartialError
 		var unevaluated *client.UnevaluatedError

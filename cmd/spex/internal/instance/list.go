@@ -9,7 +9,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/typos"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -115,7 +115,7 @@ them with ==, in, startsWith or has.`,
 }
 
 func listInstances(ctx context.Context, a *cli.App, c *client.Client, filter client.ListFilter) error {
-	selection := typos.Selection{Spec: filter.Spec, State: filter.State, Where: filter.Where}
+	selection := view.SelectionTypos{Spec: filter.Spec, State: filter.State, Where: filter.Where}
 	selection.WarnOfConstants(ctx, a, c)
 	out := newInstanceList(a, filter.Order)
 	filter.Progress = &out.progress

@@ -17,12 +17,11 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/cmd/spex/internal/logfile"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -80,7 +79,7 @@ an apostrophe before a name that a spreadsheet would take for a formula. Its col
 Without the line model: specification, the command learns from the log, on one processor.
 It finds the first action of each case that the specification does not allow after those
 before it, and reads states only with --state.
-` + stepsHelp + "\n" + mappingHelp + logfile.Help,
+` + stepsHelp + "\n" + mappingHelp + inputs.LogHelp,
 		Example: "  spex log check orders.csv order.yaml\n" +
 			"  spex log check history.csv order.yaml --sequence id --out deviations.csv --draw order.svg\n" +
 			"  spex log check mapping.yaml order.yaml --out deviations.csv",
@@ -105,7 +104,7 @@ before it, and reads states only with --state.
 }
 
 func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) error {
-	defer debug.SetGCPercent(debug.SetGCPercent(2 * logfile.GCPercent))
+	defer debug.SetGCPercent(debug.SetGCPercent(2 * inputs.LogGCPercent))
 	if err := c.checkFiles(path, specFile); err != nil {
 		return err
 	}
@@ -126,7 +125,7 @@ func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) er
 	defer log.Close()
 	summary, err := c.read(cmd, a, log, path)
 	if err != nil {
-		logfile.PrintNotes(a, log)
+		inputs.PrintLogNotes(a, log)
 		return asUsage(err)
 	}
 	out := c.logReport(path, log, summary)
@@ -138,7 +137,7 @@ func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) er
 		warnOfLabels(a, specs[0])
 	}
 	if c.picture != "" {
-		if err := atomicfile.Write(c.picture, 0o644, func(w io.Writer) error { return summary.Draw(cmd.Context(), w) }); err != nil {
+		if err := safefile.Write(c.picture, 0o644, func(w io.Writer) error { return summary.Draw(cmd.Context(), w) }); err != nil {
 			return fmt.Errorf("--draw: %w", err)
 		}
 	}
@@ -212,7 +211,7 @@ func (c *logCheck) writeOut(ofMapping bool, find func(each func(*logcheck.Result
 		return find(func(*logcheck.Result) error { return nil })
 	}
 	var findErr error
-	err := atomicfile.Write(c.out, 0o644, func(w io.Writer) error {
+	err := safefile.Write(c.out, 0o644, func(w io.Writer) error {
 		rows := logcheck.NewCSV(w, ofMapping)
 		findErr = find(rows.Add)
 		if findErr != nil {
@@ -235,7 +234,7 @@ func (c *logCheck) judge(ctx context.Context, each func(*logcheck.Result) error)
 			}
 			c.values.see(one)
 			if len(one.Events) > longCase {
-				debug.SetGCPercent(logfile.GCPercent)
+				debug.SetGCPercent(inputs.LogGCPercent)
 			}
 			if first = false; !yield(one, err) {
 				return

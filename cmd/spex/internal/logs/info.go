@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/logfile"
+	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/logs/eventlog"
 )
@@ -24,7 +24,7 @@ func NewLogCommand(a *cli.App) *cobra.Command {
 }
 
 func newLogInfoCommand(a *cli.App) *cobra.Command {
-	var f logfile.Flags
+	var f inputs.LogFlags
 	cmd := &cobra.Command{
 		Use:   "info LOG",
 		Short: "Show what an event log has, and how it is read",
@@ -53,7 +53,7 @@ A column with the time of day is preferred to one that has only the same days. S
 The output of psql, mysql and sqlcmd is read like CSV. JSON may be wrapped by Docker,
 Kubernetes, Lambda, Fluent Bit, Fluentd or Loki, or be text in a field such as message.
 A line with another prefix, such as a syslog header, is bad.
-` + logfile.Help,
+` + inputs.LogHelp,
 		Example: "  spex log info orders.xlsx --sheet March",
 		Args:    cli.ExactArgs("LOG"),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -64,25 +64,25 @@ A line with another prefix, such as a syslog header, is bad.
 	return cmd
 }
 
-func showLog(a *cli.App, path string, f *logfile.Flags) error {
-	defer debug.SetGCPercent(debug.SetGCPercent(logfile.GCPercent))
+func showLog(a *cli.App, path string, f *inputs.LogFlags) error {
+	defer debug.SetGCPercent(debug.SetGCPercent(inputs.LogGCPercent))
 	log, err := f.Open(a, path)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	stop := logfile.ShowProgress(a, log)
+	stop := inputs.ShowProgress(a, log)
 	summary, err := eventlog.Summarize(log.Cases())
 	stop()
 	if err != nil {
-		logfile.PrintNotes(a, log)
+		inputs.PrintLogNotes(a, log)
 		return err
 	}
 	out := logToJSON(path, log, summary)
 	if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawLog(w, p, &out, log.Counts()) }); err != nil {
 		return err
 	}
-	logfile.PrintNotes(a, log)
+	inputs.PrintLogNotes(a, log)
 	return nil
 }
 

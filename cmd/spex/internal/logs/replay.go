@@ -13,7 +13,6 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/cmd/spex/internal/logfile"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/logs/eventlog"
@@ -72,7 +71,7 @@ refused if it has a new event that belongs before that last step.
 
 Unless --timeout is given, a request is retried for up to a minute. Name several
 nodes with --addr, so that the replay continues when one of them is down.
-` + logfile.Help,
+` + inputs.LogHelp,
 		Example: "  spex replay orders.csv --spec order\n  spex replay orders-tuesday.csv --spec order --continue",
 		Args:    cli.ExactArgs("LOG"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -170,7 +169,7 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 			runErr = r.doubts.store(ctx, c, f.spec, chosen && !untimed)
 		}
 		bar.Stop()
-		logfile.PrintNotes(a, log)
+		inputs.PrintLogNotes(a, log)
 		r.noteReading(a, log)
 		r.unjudged = r.countOlder(ctx)
 		out := r.summary(a.Now().Sub(started))

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/logfile"
+	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
@@ -35,7 +35,7 @@ a deadline after that is still open.`
 
 // stepFlags are the flags of the commands that take the events of a log as steps.
 type stepFlags struct {
-	log                    logfile.Flags
+	log                    inputs.LogFlags
 	actions, states, adopt bool
 	// end is the time that until names.
 	until string
@@ -127,17 +127,17 @@ func (v *seenValues) see(c eventlog.Case) {
 }
 
 // warn names the columns and declared fields for which the log had no value.
-func (v *seenValues) warn(a *cli.App, log *eventlog.Log, f logfile.Flags, definition *typesv1.Specification) {
+func (v *seenValues) warn(a *cli.App, log *eventlog.Log, f inputs.LogFlags, definition *typesv1.Specification) {
 	if v.meta == nil {
 		return
 	}
 	for _, given := range f.Meta {
-		if !v.meta[logfile.MetaColumn(given).Name()] {
+		if !v.meta[inputs.MetaColumn(given).Name()] {
 			a.Warnf("no instance has a value for --meta %s", given)
 		}
 	}
 	for _, given := range f.Data {
-		if !v.data[logfile.MetaColumn(given).Name()] {
+		if !v.data[inputs.MetaColumn(given).Name()] {
 			a.Warnf("no step has a value for --data %s", given)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 	"github.com/spexio/spex/internal/verdict/happened"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -130,7 +130,7 @@ func exportModel(ctx context.Context, a *cli.App, c *client.Client, dir, name st
 		}
 	}
 	path := filepath.Join(dir, name+".spex")
-	if err := atomicfile.Write(path, 0o644, func(w io.Writer) error { return model.Encode(w, &file) }); err != nil {
+	if err := safefile.Write(path, 0o644, func(w io.Writer) error { return model.Encode(w, &file) }); err != nil {
 		return modelExportJSON{}, err
 	}
 	// 'spex check' fails for each deviating step in the file, so the file waits like a gate. If that fails, so does Write.

@@ -9,8 +9,8 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/text/steptext"
-	"github.com/spexio/spex/internal/text/termtext"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -44,7 +44,7 @@ func (f *forbiddenFlags) ask() (*spexv1.Forbidden, error) {
 func refusalText(err error) cli.Painted {
 	var e *client.Error
 	if errors.As(err, &e) {
-		return cli.Painted(termtext.Lines(steptext.Prose(e.Message)))
+		return cli.Painted(safetext.Lines(steptext.Prose(e.Message)))
 	}
 	return cli.Sprintf("%v", err)
 }

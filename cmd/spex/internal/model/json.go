@@ -2,7 +2,6 @@ package model
 
 import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/look"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -87,7 +86,7 @@ type deviationJSON struct {
 	FirstEventTime view.JSONTime         `json:"first_event_time"` // when the first step happened, according to its sender; for a timeout, its deadline
 	LastEventTime  view.JSONTime         `json:"last_event_time"`  // the same for the last step
 	LastStoredTime view.JSONTime         `json:"last_stored_time"`
-	Consequences   look.ConsequencesJSON `json:"consequences"`
+	Consequences   view.ConsequencesJSON `json:"consequences"`
 	Joint          *view.JointJSON       `json:"joint"`     // null until it is judged with the deviations of all shards
 	Rejection      *rejectionJSON        `json:"rejection"` // null unless a review has rejected it
 	// Allowed is set for a step that the specification allows and the model had not seen.
@@ -130,6 +129,6 @@ func deviationToJSON(d *spexv1.DeviationInfo) deviationJSON {
 		Allowed:        d.GetAllowed(),
 		Conformance:    d.GetConformance(),
 		LastStoredTime: view.TimeJSON(d.GetLastStoredTime()),
-		Consequences:   look.Consequences(d),
+		Consequences:   view.Consequences(d),
 	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/look"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/text/steptext"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -30,7 +29,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 		newModelLearnCommand(a),
 		newModelAcceptCommand(a),
 		newModelRejectCommand(a),
-		newModelHistoryCommand(a), look.NewDrawCommand(a), look.NewDeviationCommand(a, parseTransitionArg),
+		newModelHistoryCommand(a), view.NewDrawCommand(a), view.NewDeviationCommand(a, parseTransitionArg),
 	)
 }
 

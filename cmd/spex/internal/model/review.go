@@ -11,9 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/internal/accepting"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/look"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/text/steptext"
@@ -125,14 +123,14 @@ day ends, UTC) or a time (2026-12-31T18:00:00Z).`,
 				}
 			}
 			if flags.dryRun {
-				return look.Preview(cmd.Context(), a, c, acceptance)
+				return view.Preview(cmd.Context(), a, c, acceptance)
 			}
-			learned := accepting.Learned(cmd.Context(), c, review)
+			learned := view.Learned(cmd.Context(), c, review)
 			resp, err := c.AcceptDeviations(cmd.Context(), acceptance)
 			var refused *client.Error
 			if errors.Is(err, client.ErrModelNotEquivalent) && errors.As(err, &refused) {
 				if !learned {
-					return accepting.NeedsForce(review.Spec)
+					return view.NeedsForce(review.Spec)
 				}
 				return cli.AnswerNo("%s", refused.Message)
 			}

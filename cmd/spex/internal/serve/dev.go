@@ -15,7 +15,6 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/cmd/spex/internal/notify"
 	"github.com/spexio/spex/cmd/spex/internal/suite"
 	"github.com/spexio/spex/internal/node/memwatch"
 	"github.com/spexio/spex/internal/server"
@@ -77,7 +76,7 @@ the run only with --fail-on-unchecked.`,
 			}
 			a.WarnOfClientTLS(cmd, "--tls, which makes new certificates")
 			o.httpGiven = cmd.Flags().Changed("http-listen")
-			if err := notify.Check(&o.notify); err != nil {
+			if err := checkNotify(&o.notify); err != nil {
 				return err
 			}
 			return runDev(cmd.Context(), a, o)
@@ -94,7 +93,7 @@ the run only with --fail-on-unchecked.`,
 	cli.DurationVar(f, &o.demoFor, "demo-for", 0, "stop after this `time`; 0: run until interrupted")
 	f.StringArrayVar(&o.specs, "spec", nil, "apply the specifications in these `files` at the start")
 	o.suite.Flags(cmd)
-	notify.Flags(f, &o.notify)
+	notifyFlags(f, &o.notify)
 	o.log.Flags(cmd)
 	// Several nodes share this terminal with the demo. While they form a cluster, they log many
 	// warnings that mean nothing here.

@@ -10,7 +10,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/access"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/server"
-	"github.com/spexio/spex/internal/wire/certs"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 )
 
 // devCluster is the name of the cluster of spex dev.
@@ -19,11 +19,11 @@ const devCluster = "dev"
 // makeSecrets makes the files with which the nodes of spex dev use TLS. They are new at each start, and
 // so are valid whatever the directory has.
 func (o *devOptions) makeSecrets(dir, host string, now time.Time) error {
-	ca, err := certs.Authority(certs.Request{Now: now})
+	ca, err := tlsfiles.NewAuthority(tlsfiles.CertRequest{Now: now})
 	if err != nil {
 		return err
 	}
-	node, err := ca.Node(certs.Request{Name: "spex dev", Hosts: []string{"localhost", "127.0.0.1", "::1", host}, Now: now}, devCluster)
+	node, err := ca.Node(tlsfiles.CertRequest{Name: "spex dev", Hosts: []string{"localhost", "127.0.0.1", "::1", host}, Now: now}, devCluster)
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func (o *devOptions) makeSecrets(dir, host string, now time.Time) error {
 		return err
 	}
 	o.tls = server.TLS{Cert: filepath.Join(dir, "node.crt"), Key: filepath.Join(dir, "node.key"), PeerCA: filepath.Join(dir, "ca.crt"), GossipKeys: filepath.Join(dir, "gossip.keys")}
-	return errors.Join(node.Write(o.tls.Cert, o.tls.Key), certs.Create(o.tls.PeerCA, ca.Cert, 0o644), certs.Create(o.tls.GossipKeys, access.NewGossipKey(), 0o600))
+	return errors.Join(node.Write(o.tls.Cert, o.tls.Key), tlsfiles.CreatePair(o.tls.PeerCA, ca.Cert, 0o644), tlsfiles.CreatePair(o.tls.GossipKeys, access.NewGossipKey(), 0o600))
 }
 
 // clientFiles returns the files of clients, and nil if the cluster speaks plain text.

@@ -15,7 +15,6 @@ import (
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/cmd/spex/internal/notify"
 	"github.com/spexio/spex/internal/node/diskspace"
 	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/server/tracing"
@@ -158,7 +157,7 @@ before you start the node again.`,
 	f.Var(&o.copyRate, "copy-rate", "`bytes` per second that this node sends of Raft snapshots, for all shards together; 0: no limit")
 	tlsFlags(f, &o.tls)
 	o.auth.flags(f)
-	notify.Flags(f, &o.notify)
+	notifyFlags(f, &o.notify)
 	f.BoolVar(&o.deferSteps, "defer-steps", true, "defer steps for which nobody waits by up to 100 ms, so that many share a log entry and a sync")
 	cli.DurationVar(f, &o.slowRequest, "slow-request", transport.DefaultSlowRequest, "log where the latency of a request came from, if it is above this `time`; 0: never")
 	o.log.Flags(cmd)
@@ -218,7 +217,7 @@ func (o *serverOptions) validate() error {
 	if err := o.space.Validate(); err != nil {
 		return cli.Usagef("--space-low and --space-stop: %v", err)
 	}
-	if err := errors.Join(o.auth.check(), notify.Check(&o.notify)); err != nil {
+	if err := errors.Join(o.auth.check(), checkNotify(&o.notify)); err != nil {
 		return err
 	}
 	if err := checkTLS(&o.tls); err != nil {

@@ -25,8 +25,7 @@ import (
 	"github.com/spexio/spex/internal/lts/ltsfile"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/spec/specfile"
-	"github.com/spexio/spex/internal/sys/atomicfile"
-	"github.com/spexio/spex/internal/sys/filelock"
+	"github.com/spexio/spex/internal/sys/safefile"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -249,8 +248,8 @@ func replaceFile(file string, old, next []byte) error {
 	// Without the lock, two commands could both find the old text. It lies elsewhere, so that nobody commits it.
 	absolute, _ := filepath.Abs(path) // without it, all files share a lock
 	name := fmt.Sprintf("spex-amend-%d-%x.lock", os.Getuid(), crc32.ChecksumIEEE([]byte(absolute)))
-	lock, err := filelock.Lock(filepath.Join(os.TempDir(), name))
-	if errors.Is(err, filelock.ErrHeld) {
+	lock, err := safefile.Lock(filepath.Join(os.TempDir(), name))
+	if errors.Is(err, safefile.ErrLocked) {
 		return changed
 	}
 	if err == nil { // a machine without a writable directory for it can still amend
@@ -259,7 +258,7 @@ func replaceFile(file string, old, next []byte) error {
 	if now, err := specfile.Read(path); err != nil || !bytes.Equal(now, old) {
 		return cmp.Or(err, changed)
 	}
-	return atomicfile.WriteFile(path, next, info.Mode().Perm())
+	return safefile.WriteFile(path, next, info.Mode().Perm())
 }
 
 // readToAmend reads a file as a specification with compiled rules, and as a draft.

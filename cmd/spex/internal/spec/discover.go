@@ -12,16 +12,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/logfile"
+	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/internal/draft/mine"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/safefile"
 )
 
 func newSpecDiscoverCommand(a *cli.App) *cobra.Command {
-	var f logfile.Flags
+	var f inputs.LogFlags
 	var name, out string
 	var watch cli.Duration
 	var rules, allRules bool
@@ -66,7 +66,7 @@ first 1,000 steps. What it proposes is then checked against all instances.
 
 The YAML goes to stdout, or to the file of --out. With -o json the specification is
 printed as by 'spex spec get -o json'.
-` + discoverMappingHelp + logfile.Help,
+` + discoverMappingHelp + inputs.LogHelp,
 		Example: "  spex spec discover orders.csv --name order --case order_id --activity status --timestamp at --out order.yaml\n" +
 			"  spex spec discover orders.csv --name order --rules\n" +
 			"  spex spec discover jobs.yaml --for 10m --out job.yaml",
@@ -96,11 +96,11 @@ printed as by 'spex spec get -o json'.
 	return cmd
 }
 
-func discoverSpec(c *cobra.Command, a *cli.App, path, out string, f logfile.Flags, o mine.LogOptions) error {
-	defer debug.SetGCPercent(debug.SetGCPercent(logfile.GCPercent))
+func discoverSpec(c *cobra.Command, a *cli.App, path, out string, f inputs.LogFlags, o mine.LogOptions) error {
+	defer debug.SetGCPercent(debug.SetGCPercent(inputs.LogGCPercent))
 	if o.Rules {
 		o.Now = a.Now()
-		debug.SetGCPercent(2 * logfile.GCPercent)
+		debug.SetGCPercent(2 * inputs.LogGCPercent)
 	}
 	log, err := f.Open(a, path)
 	if err != nil {
@@ -113,13 +113,13 @@ func discoverSpec(c *cobra.Command, a *cli.App, path, out string, f logfile.Flag
 	o.Read = func() { read.Store(true) }
 	progress := a.StartProgress(func() string {
 		if !read.Load() {
-			return logfile.ProgressLine(log.Progress())
+			return inputs.ProgressLine(log.Progress())
 		}
 		return miningProgress(o.Progress)
 	})
 	draft, err := mine.FromLog(c.Context(), log, o)
 	progress.Stop()
-	logfile.PrintNotes(a, log)
+	inputs.PrintLogNotes(a, log)
 	if err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func noteDraft(a *cli.App, d *mine.Draft) {
 func writeDiscovered(a *cli.App, d *mine.Draft, out string) (err error) {
 	s, text := d.Spec, d.Text
 	if out != "" {
-		if err := atomicfile.WriteFile(out, text, 0o644); err != nil {
+		if err := safefile.WriteFile(out, text, 0o644); err != nil {
 			return err
 		}
 	}

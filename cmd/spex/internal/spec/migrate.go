@@ -11,7 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/typos"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/migration"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -80,7 +80,7 @@ not count for that: remove them with 'spex instance delete'.`,
 		Args: cli.ExactArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
-				typos.Selection{Spec: args[0], Where: where}.WarnOfConstants(cmd.Context(), a, c)
+				view.SelectionTypos{Spec: args[0], Where: where}.WarnOfConstants(cmd.Context(), a, c)
 				progress := a.StartProgress(func() string { return "the shards move their instances" })
 				resp, err := c.MigrateMatching(cmd.Context(), args[0], where)
 				if progress.Stop(); resp.GetSpecVersion() == 0 {

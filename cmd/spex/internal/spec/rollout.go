@@ -16,9 +16,9 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/spec/rollout"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rollout"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

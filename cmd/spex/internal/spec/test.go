@@ -12,7 +12,6 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/examples"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/cmd/spex/internal/junit"
 	"github.com/spexio/spex/internal/report/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -62,11 +61,11 @@ The exit status is 1 if a run fails, and 3 if a file is malformed or has no run.
 			}
 			out, err := playFiles(a, args)
 			if err != nil { // the report of an earlier run must not pass for this one
-				unread := junit.Case{Class: "spex", Name: "the examples can be read", Result: junit.Failed, Message: err.Error()}
-				return errors.Join(err, junit.Write(report, []junit.Case{unread}))
+				unread := cli.JUnitCase{Class: "spex", Name: "the examples can be read", Result: cli.JUnitFailed, Message: err.Error()}
+				return errors.Join(err, cli.WriteJUnit(report, []cli.JUnitCase{unread}))
 			}
 			shown := a.Emit(out, func(w io.Writer, p cli.Painter) { drawTested(w, p, out) })
-			if err := errors.Join(shown, junit.Write(report, junitCases(out))); err != nil {
+			if err := errors.Join(shown, cli.WriteJUnit(report, junitCases(out))); err != nil {
 				return err
 			}
 			return testOutcome(out, strict)
@@ -234,13 +233,13 @@ func (t testedJSON) summary(p cli.Painter) cli.Painted {
 }
 
 // junitCases has a case for each run, and a skipped one for each rule that no example breaks.
-func junitCases(all []testedJSON) (cases []junit.Case) {
+func junitCases(all []testedJSON) (cases []cli.JUnitCase) {
 	for _, t := range all {
 		class := "spex." + t.Spec
 		for _, r := range t.Runs {
-			c := junit.Case{Class: class, Name: r.name(), Message: r.Problem}
+			c := cli.JUnitCase{Class: class, Name: r.name(), Message: r.Problem}
 			if !r.Passed {
-				c.Result = junit.Failed
+				c.Result = cli.JUnitFailed
 			}
 			for _, f := range r.Findings {
 				c.Message += "\n" + f.String()
@@ -249,7 +248,7 @@ func junitCases(all []testedJSON) (cases []junit.Case) {
 		}
 		for _, rule := range t.UnbrokenRules {
 			name := fmt.Sprintf("an example breaks rule %q", rule)
-			cases = append(cases, junit.Case{Class: class, Name: name, Result: junit.Skipped, Message: "no example breaks this rule"})
+			cases = append(cases, cli.JUnitCase{Class: class, Name: name, Result: cli.JUnitSkipped, Message: "no example breaks this rule"})
 		}
 	}
 	return cases

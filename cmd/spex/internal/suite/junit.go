@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/spexio/spex/cmd/spex/internal/junit"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 )
 
 // writeJUnit writes the file of --junit, with a test case for each finding. What neither passes nor fails is skipped.
@@ -13,16 +13,16 @@ func (o *Options) writeJUnit(result resultJSON) error {
 	if result.Status != 0 {
 		findings = append(findings, findingJSON{Name: "the command succeeds", Text: fmt.Sprintf("exit status %d", result.Status), Fails: true})
 	}
-	var cases []junit.Case
+	var cases []cli.JUnitCase
 	for _, f := range findings {
-		c := junit.Case{Class: strings.TrimRight("spex."+f.Namespace+"."+f.Spec, "."), Name: f.Name, Message: f.Text}
+		c := cli.JUnitCase{Class: strings.TrimRight("spex."+f.Namespace+"."+f.Spec, "."), Name: f.Name, Message: f.Text}
 		switch {
 		case f.Fails:
-			c.Result = junit.Failed
+			c.Result = cli.JUnitFailed
 		case f.Kind != kindChecked:
-			c.Result = junit.Skipped
+			c.Result = cli.JUnitSkipped
 		}
 		cases = append(cases, c)
 	}
-	return junit.Write(o.junit, cases)
+	return cli.WriteJUnit(o.junit, cases)
 }

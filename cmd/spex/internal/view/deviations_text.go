@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/look"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/report/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -41,7 +40,7 @@ func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 			t.Row(row...)
 			if d.GetState() == triage.Open || d.GetState() == triage.Back {
 				AddNotes(t, DeviationNotes(d, resp)...)
-			} else if c := look.Consequences(d); c.Count > 0 && d.GetState() == triage.Known { // they are quiet with it
+			} else if c := Consequences(d); c.Count > 0 && d.GetState() == triage.Known { // they are quiet with it
 				t.Note(c.String())
 			}
 			AddNotes(t, ShowTriage(d))
@@ -70,7 +69,7 @@ func DeviationNotes(d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse
 	if d.GetRunViolation().GetWhileLearning() {
 		notes = append(notes, "the model was learning, and has learned the step")
 	}
-	if c := look.Consequences(d); c.Count > 0 {
+	if c := Consequences(d); c.Count > 0 {
 		notes = append(notes, c.String())
 	}
 	switch first := Happened(TimeJSON(d.GetFirstEventTime()), TimeJSON(d.GetFirstTime())); {

@@ -14,7 +14,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/report/triage"
-	"github.com/spexio/spex/internal/text/sheettext"
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/text/steptext"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -155,7 +155,7 @@ func (l LostListJSON) WriteCSV(w io.Writer) error {
 		noticed := one.Time.Time().UTC().Format(time.RFC3339Nano)
 		for _, st := range one.Steps {
 			row := []string{one.ID, one.Spec, one.State, one.Source, noticed, strconv.FormatBool(one.Inferred), strconv.FormatUint(st.Seq, 10), st.Action, st.EventTime}
-			rows = append(rows, cli.MapSlice(row, sheettext.Cell))
+			rows = append(rows, cli.MapSlice(row, safetext.Cell))
 		}
 	}
 	return csv.NewWriter(w).WriteAll(rows)

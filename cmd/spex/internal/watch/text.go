@@ -10,7 +10,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/report/triage"
-	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/safetext"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -150,7 +150,7 @@ func drawEvent(w io.Writer, p cli.Painter, e WatchJSON) {
 		}
 	}
 	const indent = "    "
-	place, kind, about, what := fmt.Sprintf("%d/%d", e.Shard, *e.ID), fmt.Sprintf("%-11s", e.Kind), termtext.Visible(about), termtext.Visible(what)
+	place, kind, about, what := fmt.Sprintf("%d/%d", e.Shard, *e.ID), fmt.Sprintf("%-11s", e.Kind), safetext.Visible(about), safetext.Visible(what)
 	begin, between := cli.ShowSecond(view.Happened(e.EventTime, e.Time)), cli.Painted("  ")
 	if p.Width > 0 && cli.Columns(begin+place+kind+about+what)+4*len(between) > p.Width {
 		between = "\n" + indent

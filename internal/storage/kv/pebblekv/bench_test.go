@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/storage/kv"
-	"github.com/spexio/spex/internal/sys/cputime"
+	"github.com/spexio/spex/internal/sys/procstat"
 )
 
 // orderKey returns the key of the nth order, which looks random.
@@ -79,7 +79,7 @@ func BenchmarkOpenWriteClose(b *testing.B) {
 
 // used returns the processor time of the process.
 func used(b *testing.B) time.Duration {
-	d, err := cputime.Of(os.Getpid())
+	d, err := procstat.ProcessorTime(os.Getpid())
 	if err != nil {
 		b.Skip(err)
 	}

@@ -1,3 +1,0 @@
-// Package look has the commands that show what the console shows: the graph of a model, a deviation with its
-// instances, and what an acceptance would change.
-package look
