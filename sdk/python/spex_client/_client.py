@@ -132,10 +132,8 @@ class Spex:
             raise AssertionError("an id is unusable: give a text or a number")
         courier = self._courier()
         lines = [] if self.flush() else ["steps have not reached Spex: run the tests under 'spex dev'"]
-        with courier.queue.lock:
-            gave_up = courier.queue.dropped + courier.queue.refused > 0
         for name in names:
-            faults = faults_of(courier.delivery.new_transport(), self._namespace, name, gave_up)
+            faults = faults_of(courier.delivery.new_transport(), self._namespace, name)
             lines += [f"{name}: {fault}" for fault in faults]
         if lines:
             raise AssertionError("\n".join(lines))

@@ -371,27 +371,17 @@ class Delivery:
             self._remove([count])
         for names in self._batches([note for note in notes if note.is_name], set()):
             try:
-                self._post_names(transport, names)
+                self._post(transport, request_of(name.line for name in names), names)
             except SpexError as error:
                 if error.reason == TOO_LARGE and len(names) > 1:
                     self._tell(transport, names)
                 elif error.reason == TOO_LARGE:
                     self._report(SpexError("DROPPED", f"the name of a dropped step is lost, since {error}"))
                 elif error.reason in FINAL:
-                    advice = f"Spex takes no names of dropped steps, so upgrade it: {error}"
-                    self._report(SpexError(error.reason, advice))
+                    self._report(SpexError(error.reason, f"Spex has refused the names of dropped steps: {error}"))
                 else:
                     raise
             self._remove(names)
-
-    def _post_names(self, transport: Transport, names: list[Entry]) -> None:
-        lines = [name.line for name in names]
-        try:
-            self._post(transport, request_of(lines, details=True), names)
-        except SpexError as error:
-            if error.reason != "INVALID_ARGUMENT":
-                raise
-            self._post(transport, request_of(lines, details=False), names)
 
     def _remove(self, entries: list[Entry]) -> None:
         with self._changed:
@@ -464,7 +454,6 @@ class Delivery:
         return results
 
     def _note_refused(self, entry: Entry, error: SpexError) -> None:
-        self._queue.refused += 1
         name = name_of_refused(entry.line, error.reason)
         if name:
             self._queue.note_missing(name)

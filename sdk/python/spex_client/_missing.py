@@ -12,7 +12,6 @@ from ._values import MAX_ID_BYTES, MAX_NAME_BYTES, is_name, text_or_empty, time_
 
 Name = dict[str, Any]
 
-_DETAILS = ("version", "has_negative")
 _NEGATIVE = re.compile(r"-[\d.]")
 
 
@@ -40,16 +39,11 @@ def name_of_refused(line: bytes, reason: str) -> Name | None:
     return name if name["action"] in ("", BEGINNING) else None
 
 
-def request_of(lines: Iterable[bytes], details: bool) -> bytes:
-    """Return the body of a request with some names.
-
-    The count goes apart, since a server of v0.5.0 takes only that. A server of v0.6.0 takes no details.
-    """
+def request_of(lines: Iterable[bytes]) -> bytes:
+    """Return the body of a request with some names. Without a count, Spex responds only once it has stored them."""
     steps: dict[str, list[Name]] = {}
     for name in map(json.loads, lines):
-        namespace = name.pop("namespace")
-        fields = {key: value for key, value in name.items() if details or key not in _DETAILS}
-        steps.setdefault(namespace, []).append(fields)
+        steps.setdefault(name.pop("namespace"), []).append(name)
     return json.dumps({"dropped": [{"namespace": key, "steps": names} for key, names in steps.items()]}).encode()
 
 

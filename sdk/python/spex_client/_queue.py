@@ -48,7 +48,6 @@ class Queue:
         self.errors: deque[SpexError] = deque(maxlen=MAX_ERRORS)  # for the handler, which runs without the lock
         self.dropped = 0
         self.dropped_fields = 0
-        self.refused = 0
         self.directory = directory
         self._namespace = namespace
         self._max_bytes = max_bytes

@@ -92,4 +92,5 @@ class Spool:
     def hold(self, path: Path, deletable: bool) -> Segment:
         """Return the segment of a file. Only the lines that this spool appends take up its room."""
         self._held.add(path.name)
+        # This also reads stored data: a file whose name ends with its UUID counts as a process of its own.
         return Segment(path, 0, deletable, re.sub("[^0-9a-f]", "", path.stem[-8:]))

@@ -38,13 +38,11 @@ class MissingTest(unittest.TestCase):
         lacks = re.findall(f"^{id}: not checked: It lacks (.*?)(?: of \\S+)?, which (.*)", str(caught.exception), re.M)
         self.assertEqual([f"{step} {why}" for step, why in lacks], [what])
 
-    def fake_server(self, reason_for_names: str = "", unknown_field: str = "") -> list[dict[str, Any]]:
+    def fake_server(self, reason_for_names: str = "") -> list[dict[str, Any]]:
         """Return the list of the steps, counts and names that arrive."""
         taken: list[dict[str, Any]] = []
 
         def answer(_path: str, body: bytes, *_: object) -> dict[str, Any]:
-            if unknown_field and unknown_field in body.decode():
-                raise SpexError("INVALID_ARGUMENT", "unknown field")
             request = json.loads(body)
             for dropped in request.get("dropped", []):
                 if "steps" in dropped and reason_for_names:
@@ -103,14 +101,13 @@ class MissingTest(unittest.TestCase):
         self.assertTrue(spex.flush(60))
         self.assertEqual(taken[-1].get("action"), "__initialisation__")
 
-    def test_a_name_has_the_details_that_the_server_knows(self) -> None:
-        for unknown_field, details in (("", ["7", True]), ("has_negative", [None, None])):
-            taken = self.fake_server(unknown_field=unknown_field)
-            spex = self.client()
-            spex.step("a", "pay", version=7, data={"note": "\0" * 900, "amount": -5})
-            self.assertTrue(spex.close(60))
-            [name] = (item for item in taken if "id" in item)
-            self.assertEqual([name.get("version"), name.get("has_negative")], details)
+    def test_a_name_has_the_version_and_the_sign_of_its_step(self) -> None:
+        taken = self.fake_server()
+        spex = self.client()
+        spex.step("a", "pay", version=7, data={"note": "\0" * 900, "amount": -5})
+        self.assertTrue(spex.close(60))
+        [name] = (item for item in taken if "id" in item)
+        self.assertEqual([name.get("version"), name.get("has_negative")], ["7", True])
 
     @patch("spex_client._queue.MAX_EXACT_NAMES", 0)
     def test_one_name_of_a_long_outage_stands_for_several_steps(self) -> None:

@@ -26,8 +26,6 @@ def verify(fields: dict[str, Any]) -> str:
 class VerifyTest(unittest.TestCase):
     def test_a_checked_instance_passes(self) -> None:
         self.assertEqual(verify({"not_checked": {"reasons": []}}), "")
-        self.assertEqual(verify({"not_checked": None}), "")
-        self.assertEqual(verify({}), "")
 
     def test_each_reason_fails(self) -> None:
         for case in TABLE["cases"]:
@@ -36,9 +34,3 @@ class VerifyTest(unittest.TestCase):
 
     def test_only_the_list_counts(self) -> None:
         self.assertEqual(verify({"lacks_step": True, "order_unknown": True, "not_checked": {"reasons": []}}), "")
-
-    def test_the_fields_of_an_older_server_fail(self) -> None:
-        for case in TABLE["cases"]:
-            if case["older"]:
-                self.assertNotEqual(verify(case["older"]), "", case)
-                self.assertNotEqual(verify({**case["older"], "not_checked": None}), "", case)

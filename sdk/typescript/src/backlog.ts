@@ -121,6 +121,7 @@ export class Backlog {
   }
 }
 
+/** Also reads stored data: a file whose name ends with its UUID counts as a process of its own. */
 function writerOf(path: string): string {
   return /([0-9a-f]{8})\.\w+$/.exec(path)?.[1] ?? "";
 }

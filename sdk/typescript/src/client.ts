@@ -80,14 +80,13 @@ export class Spex {
    */
   async verify(id: Id, ...more: Id[]): Promise<void> {
     if (!this.#courier) throw new AssertionError({ message: `${DISABLED}: run the tests under 'spex dev'` });
-    const { queue, transport } = this.#courier;
+    const { transport } = this.#courier;
     const names = [id, ...more].map((each) => this.#scopes.apply(idOf(each)));
     if (names.includes("")) throw new AssertionError({ message: "an id is unusable: give a text or a number" });
     const flushed = await this.flush();
     const lines = flushed ? [] : ["steps have not reached Spex: run the tests under 'spex dev'"];
-    const gaveUp = queue.dropped + queue.refused > 0;
     for (const name of names) {
-      const faults = await faultsOf(transport, this.#namespace, name, gaveUp);
+      const faults = await faultsOf(transport, this.#namespace, name);
       lines.push(...faults.map((fault) => `${name}: ${fault}`));
     }
     if (lines.length > 0) throw new AssertionError({ message: lines.join("\n") });

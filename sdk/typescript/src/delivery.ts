@@ -247,11 +247,11 @@ export class Delivery {
 
   async #tellNames(batch: Entry[]): Promise<void> {
     try {
-      await this.#postNames(batch);
+      await this.#post(this.transport.main, requestOf(batch.map((name) => name.line)), batch);
     } catch (error) {
       const { reason, message } = error as SpexError;
       if (FINAL.has(reason)) {
-        this.#fail(new SpexError(reason, `Spex takes no names of dropped steps, so upgrade it: ${message}`));
+        this.#fail(new SpexError(reason, `Spex has refused the names of dropped steps: ${message}`));
       } else if (reason !== TOO_LARGE) {
         throw error;
       } else if (batch.length === 1) {
@@ -261,16 +261,6 @@ export class Delivery {
       }
     }
     this.#remove(batch);
-  }
-
-  async #postNames(batch: Entry[]): Promise<void> {
-    const lines = batch.map((name) => name.line);
-    try {
-      await this.#post(this.transport.main, requestOf(lines, { details: true }), batch);
-    } catch (error) {
-      if ((error as SpexError).reason !== "INVALID_ARGUMENT") throw error;
-      await this.#post(this.transport.main, requestOf(lines, { details: false }), batch);
-    }
   }
 
   /** Splits a batch that was too large, and makes the next batches as small. */
@@ -353,7 +343,6 @@ export class Delivery {
   }
 
   #noteRefused(entry: Entry, error: SpexError): void {
-    this.queue.refused++;
     const name = nameOfRefused(entry.line, error.reason);
     if (name) this.queue.noteMissing(name);
     entry.settle?.(error);

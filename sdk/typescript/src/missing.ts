@@ -44,16 +44,13 @@ export function nameOfRefused(line: string, reason: string): Name | undefined {
   return ["", BEGINNING].includes(name.action) ? name : undefined;
 }
 
-/**
- * Returns the body of a request with some names. The count goes apart, since a server of v0.5.0 takes only that.
- * A server of v0.6.0 takes no details.
- */
-export function requestOf(lines: string[], { details }: { details: boolean }): string {
+/** Returns the body of a request with some names. Without a count, Spex responds only once it has stored them. */
+export function requestOf(lines: string[]): string {
   const byNamespace = new Map<string, unknown[]>();
   for (const line of lines) {
-    const { namespace, version, has_negative, ...step } = JSON.parse(line);
+    const { namespace, ...step } = JSON.parse(line);
     if (!byNamespace.has(namespace)) byNamespace.set(namespace, []);
-    byNamespace.get(namespace)?.push(details ? { ...step, version, has_negative } : step);
+    byNamespace.get(namespace)?.push(step);
   }
   return JSON.stringify({ dropped: [...byNamespace].map(([namespace, steps]) => ({ namespace, steps })) });
 }

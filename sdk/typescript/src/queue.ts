@@ -36,7 +36,6 @@ export class Queue {
   /** The oldest comes first. */
   readonly entries = new Set<Entry>();
   dropped = 0;
-  refused = 0;
   readonly #run = randomInt(2 ** 47);
   readonly #spool?: Spool;
   readonly #nameSpool?: Spool;

@@ -49,11 +49,11 @@ async function untilWaiting(spex: Spex, entries: number): Promise<void> {
 }
 
 /** `taken` has the steps, counts and names that arrive. */
-async function fakeServer(reasonForNames?: string, refused = "id"): Promise<{ url: string; taken: Item[] }> {
+async function fakeServer(reasonForNames?: string): Promise<{ url: string; taken: Item[] }> {
   const taken: Item[] = [];
   const server = createServer(async (request, response) => {
     const { transitions = [], dropped = [] } = (await json(request)) as Record<string, Item[]>;
-    if (reasonForNames && dropped[0]?.steps?.some((name) => refused in name)) {
+    if (reasonForNames && dropped[0]?.steps) {
       response.writeHead(400).end(JSON.stringify({ reason: reasonForNames }));
       return;
     }
@@ -128,15 +128,13 @@ test("failing names hold up no step and no count", async () => {
   }
 });
 
-test("a name has the details that the server knows", async () => {
-  for (const isOld of [false, true]) {
-    const { url, taken } = await fakeServer(isOld ? "INVALID_ARGUMENT" : undefined, "has_negative");
-    const spex = client({ url, maxBytes: 500 });
-    spex.step("a", "pay", { version: 7, data: { note: "x".repeat(900), amount: -5 } });
-    assert.ok(await spex.close(timeoutMs));
-    const details = taken.filter((item) => item.id).map((name) => [name.version, name.has_negative]);
-    assert.deepEqual(details, [isOld ? [undefined, undefined] : ["7", true]]);
-  }
+test("a name has the version and the sign of its step", async () => {
+  const { url, taken } = await fakeServer();
+  const spex = client({ url, maxBytes: 500 });
+  spex.step("a", "pay", { version: 7, data: { note: "x".repeat(900), amount: -5 } });
+  assert.ok(await spex.close(timeoutMs));
+  const details = taken.filter((item) => item.id).map((name) => [name.version, name.has_negative]);
+  assert.deepEqual(details, [["7", true]]);
 });
 
 test("names are bounded", async () => {

@@ -9,7 +9,7 @@ import { Spex } from "@spexio/client";
 
 interface Table {
   checked: object;
-  cases: { reason: { text: string }; older: object | null }[];
+  cases: { reason: { text: string } }[];
 }
 
 const table: Table = JSON.parse(readFileSync(new URL("../../testdata/not_checked.json", import.meta.url), "utf8"));
@@ -33,8 +33,6 @@ async function verify(fields: object): Promise<string> {
 
 test("a checked instance passes", async () => {
   assert.equal(await verify({ not_checked: { reasons: [] } }), "");
-  assert.equal(await verify({ not_checked: null }), "");
-  assert.equal(await verify({}), "");
 });
 
 test("each reason fails", async () => {
@@ -45,12 +43,4 @@ test("each reason fails", async () => {
 
 test("only the list counts", async () => {
   assert.equal(await verify({ lacks_step: true, order_unknown: true, not_checked: { reasons: [] } }), "");
-});
-
-test("the fields of an older server fail", async () => {
-  for (const { reason, older } of table.cases) {
-    if (!older) continue;
-    assert.notEqual(await verify(older), "", reason.text);
-    assert.notEqual(await verify({ ...older, not_checked: null }), "", reason.text);
-  }
 });

@@ -55,7 +55,7 @@ defmodule SpexService.Terms do
 
   defp searchable(_), do: %{}
 
-  @doc "The arguments of `pack/3`, or `:absent` if another program or an earlier form of the module began the instance."
+  @doc "The arguments of `pack/3`, or `:absent` for stored data with only text, such as the instance of another program."
   @spec unpack(map()) :: {term(), term(), term()} | :absent | :unreadable
   def unpack(%{@key => packed}) do
     with {:ok, binary} <- Base.decode64(packed),

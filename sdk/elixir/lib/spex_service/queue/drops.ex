@@ -45,12 +45,6 @@ defmodule SpexService.Queue.Drops do
 
   @spec tell([map()]) :: :ok | {:error, Error.t()}
   defp tell(steps) do
-    # A server of v0.6.0 takes no versions here.
-    with {:error, %{reason: :invalid_argument}} <- post(steps), do: post(Enum.map(steps, &Map.delete(&1, :version)))
-  end
-
-  @spec post([map()]) :: :ok | {:error, Error.t()}
-  defp post(steps) do
     dropped = %{namespace: Config.get().namespace, run: Tally.get(:run), count: Tally.get(:dropped), steps: steps}
     with {:ok, _} <- HTTP.having(HTTP.post("/v1/transitions:batch", %{dropped: [dropped]}), "results"), do: :ok
   end
