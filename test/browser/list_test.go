@@ -108,7 +108,7 @@ func TestTriage(t *testing.T) {
 	complaints.check(t)
 }
 
-// An answer that lacks shards, or the list, never reads as fine.
+// An answer that lacks shards never reads as fine.
 func TestIncompleteList(t *testing.T) {
 	t.Parallel()
 	ctx, complaints := openBrowser(t)
@@ -117,18 +117,8 @@ func TestIncompleteList(t *testing.T) {
 	n.begin(t, "order", "o-1")
 	do("all is well", chromedp.Navigate(n.console), saying(`section[@class="headline"]`, "No deviations in 1 step of 1 instance"))
 	failed := altered(t, n, "/deviations", func(_ *http.Response, answer map[string]any) { answer["failures"] = []any{map[string]any{"shard": 1}} })
-	earlier := altered(t, n, "/deviations", func(r *http.Response, answer map[string]any) {
-		if r.Request.URL.Query().Has("only_list") {
-			r.StatusCode, answer["message"] = http.StatusBadRequest, `there is no parameter "only_list": GET /openapi.json lists the parameters of each call`
-		}
-		for _, field := range []string{"list", "list_truncated", "summary", "checked", "blind_spots", "periods"} {
-			delete(answer, field)
-		}
-	})
-	complaints.ignore = "status of 400" // the browser logs each refused request
 	for _, page := range []string{"#/", "#/specifications", "#/specifications/order", "#/deviations/0123456789", steal} {
 		do(page+" without a shard", chromedp.Navigate(failed+page), chromedp.WaitVisible(".headline.violates"), saying("p", "1 shard did not answer"))
-		do(page+" of an earlier release", chromedp.Navigate(earlier+page), chromedp.WaitVisible(".headline.unknown"), saying("main", "needs the upgrade"))
 		holds(t, ctx, page+" does not say that there are none", `!/no deviation/i.test(document.body.textContent)`)
 	}
 	complaints.check(t)

@@ -20,7 +20,6 @@ func TestEachReasonShowsThatAnInstanceIsNotChecked(t *testing.T) {
 	var table struct {
 		Cases []struct {
 			Reason map[string]string
-			Older  map[string]any
 		}
 	}
 	data, err := os.ReadFile("../../sdk/testdata/not_checked.json")
@@ -60,13 +59,8 @@ func TestEachReasonShowsThatAnInstanceIsNotChecked(t *testing.T) {
 		return map[string]any{"reasons": append([]map[string]string{}, list...)}
 	}
 	shows(map[string]any{"lacks_step": true, "order_unknown": true, "not_checked": reasons()}, "", "")
-	shows(map[string]any{"not_checked": nil}, "", "")
 	for _, c := range table.Cases {
 		shows(map[string]any{"not_checked": reasons(c.Reason)}, c.Reason["label"], c.Reason["text"])
-		if c.Older != nil {
-			c.Older["not_checked"] = nil
-			shows(c.Older, c.Reason["label"], "")
-		}
 	}
 	complaints.check(t)
 }

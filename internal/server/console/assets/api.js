@@ -65,19 +65,6 @@ const query = fields => {
 const space = () => `v1/namespaces/${encodeURIComponent(settings.namespace)}`;
 const at = (kind, id) => `${space()}/${kind}/${encodeURIComponent(id)}`;
 
-// deviations asks for the list. A server of an earlier release refuses its parameters: its answer to the others has no summary.
-async function deviations(fields, signal) {
-  const ask = some => call('GET', `${space()}/deviations${query(some)}`, null, signal);
-  try {
-    return await ask(fields);
-  } catch (problem) {
-    if (problem.status !== 400 || !/^(there is no parameter|parameter "order")/.test(problem.message)) throw problem;
-    const unfiltered = await ask({ spec: fields.spec, spec_version: fields.spec_version, limit: fields.limit });
-    if (unfiltered.summary) throw new Failure('a server of an earlier release has answered, and cannot search or sort: upgrade all servers', 503, '');
-    return unfiltered;
-  }
-}
-
 export const api = {
   specifications: (fields, signal) => call('GET', `${space()}/specifications${query(fields)}`, null, signal),
   specification: (name, version, signal) => call('GET', at('specifications', name) + query({ version }), null, signal),
@@ -85,7 +72,7 @@ export const api = {
   graph: (name, fields, signal) => call('GET', `${at('models', name)}/graph${query(fields)}`, null, signal),
   history: (name, fields, signal) => call('GET', `${at('models', name)}/history${query(fields)}`, null, signal),
   changes: (fields, signal) => call('GET', `${space()}/changes${query(fields)}`, null, signal),
-  deviations,
+  deviations: (fields, signal) => call('GET', `${space()}/deviations${query(fields)}`, null, signal),
   diagnosis: (id, signal) => call('GET', `${at('deviations', id)}/diagnosis`, null, signal),
   affected: (id, fields, signal) => call('GET', `${at('deviations', id)}/instances${query(fields)}`, null, signal),
   accept: (name, body) => call('POST', `${at('models', name)}/accept`, body),

@@ -16,7 +16,7 @@ const dayOf = time => new Date(Date.parse(time) - new Date(time).getTimezoneOffs
 /** Returns a deviation or a doubt, or nothing if it is not listed. @type {(id: string) => Promise<object | undefined>} */
 async function current(id) {
   const found = await api.deviations({ only_list: true, ids: id });
-  return [...found.list ?? [], ...allDoubts(found)].find(one => one.id === id);
+  return [...found.list, ...allDoubts(found)].find(one => one.id === id);
 }
 
 const effects = { fixed: 'If it happens again, it is back.', known: 'It is still counted, and fails no gate.', open: '' };
@@ -94,7 +94,7 @@ export function triageForm({ heading, d, acceptInto, selected = () => [d.id], do
   const send = async (request, failure) => {
     try {
       const result = await api.mark(request);
-      const [first] = [...result.deviations, ...result.blind_spots || []];
+      const [first] = [...result.deviations, ...result.blind_spots];
       if (d && first) follow(first);
       reload();
       return first ?? {};

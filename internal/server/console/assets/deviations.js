@@ -11,8 +11,8 @@ export const worstFirst = { only_list: true, order: 'DEVIATION_ORDER_WORST' };
 
 export const linkTo = d => link(['deviations', d.id]);
 
-/** Names the losses from the time of a deviation, each in an element. @type {(d: {nearby_losses?: {id: string, text: string}[]}, tag: string) => HTMLElement[]} */
-export const nearbyLosses = (d, tag) => (d.nearby_losses ?? []).map(loss => h(tag, null, name(loss.text), ' ', h('a', { href: linkTo(loss) }, loss.id)));
+/** Names the losses from the time of a deviation, each in an element. @type {(d: {nearby_losses: {id: string, text: string}[]}, tag: string) => HTMLElement[]} */
+export const nearbyLosses = (d, tag) => d.nearby_losses.map(loss => h(tag, null, name(loss.text), ' ', h('a', { href: linkTo(loss) }, loss.id)));
 
 /**
  * Says what deviates, as the command does.
@@ -25,20 +25,18 @@ export function titleOf(d) {
   return h('span.title', `${word}: `, name(d.rule_title));
 }
 
-// A step that was sent late happened before the cluster stored it.
+// A step that was sent late happened before the cluster stored it. Stored data may have no event time.
 export const firstOf = d => d.first_event_time || d.first_time;
 export const lastOf = d => d.last_event_time || d.last_time;
 
 // lookOf returns the class of a deviation, and lookOfAll that of a list.
 export const lookOf = d => d.fails ? 'violates' : unsettled.includes(d.state) ? 'unknown' : 'calm';
-export const lookOfAll = ({ summary: s, failures }) => failures.length || s?.failing ? 'violates' : !s || s.gate || s.unchecked_gate || s.open || s.back ? 'unknown' : '';
+export const lookOfAll = ({ summary: s, failures }) => failures.length || s.failing ? 'violates' : s.gate || s.unchecked_gate || s.open || s.back ? 'unknown' : '';
 
 const meanings = { back: 'It was fixed, and has happened again', open: 'Nobody has fixed it or answers for it', known: 'Somebody answers for it', fixed: 'It has not happened since it was fixed' };
 export const stateOf = d => h(`span.state.${lookOf(d)}${isDoubt(d) ? '.doubt' : ''}`, { 'data-state': d.state, title: meanings[d.state] }, d.state);
 
-export const headlineOf = found => found.summary ? name(found.summary.headline) : 'The list of deviations needs the upgrade';
-export const upgrade = () => h('p.why.unknown', null, 'A server of an earlier release has answered, and it does not have this list. Upgrade all servers. Until then, ',
-  h('code', null, 'spex deviations'), ' of that release shows what it knows.');
+export const headlineOf = found => name(found.summary.headline);
 
 export const missing = ({ failures }) => failures.length ? h('p.why.missing', { role: 'alert' }, h('b', null, `${count(failures.length, 'shard')} did not answer.`),
   ' Deviations may be missing here, counts may be too low, and one that is back may read as fixed. ', h('a', { href: link(['cluster']) }, 'Look at the cluster')) : null;

@@ -1,23 +1,12 @@
 // Why an instance is not fully checked, and its possible deviations. The server says both.
 
 import { h, name, visible } from './dom.js';
-import { count } from './format.js';
 import { link, mark, step } from './parts.js';
 
 /** @typedef {{kind: string, label: string, text: string}} Doubt */
 
-/** Builds the reasons from the fields that a shard's owner before v0.7.0 sends. @type {(i: object) => Doubt[]} */
-const olderDoubts = i => [
-  i.order_unknown && ['order_unknown', 'order unknown', 'It deviates by its event times, which are too close to trust.'],
-  i.lacks_step && ['lacks_step', 'lacks a step', 'What the missing step could explain is not checked.'],
-  ...i.unchecked_rules.map(rule => ['rule_unchecked', `unchecked: ${rule}`, 'The rule could not be checked.']),
-  i.held && ['held', `${count(i.held, 'step')} held`, 'A step waits for the steps that it follows from.'],
-  i.lost && ['lost', `${count(i.lost, 'step')} lost`, 'A held step could not be applied.'],
-  i.awaiting && ['pending', `${count(i.awaiting, 'step')} not judged yet`, 'A step waits for its result.'],
-].filter(Boolean).map(([kind, label, text]) => ({ kind, label, text }));
-
 /** Returns every reason for which an instance is not fully checked. @type {(i: object) => Doubt[]} */
-export const doubtsOf = i => i.not_checked ? i.not_checked.reasons : olderDoubts(i);
+export const doubtsOf = i => i.not_checked.reasons;
 
 // A lost step is also in the list of deviations.
 const looks = { possible_deviation: 'possible', lost: 'violates' };
@@ -29,7 +18,7 @@ export const possibleTitle = p => p.kind === 'REPORT_KIND_DEVIATION' ? step(p.tr
 /** Shows each label of the reasons of an instance once, and names its possible deviations. @type {(i: object) => unknown[]} */
 export const labelsOf = i => [...Map.groupBy(doubtsOf(i), doubt => doubt.label)].map(([label, doubts]) => [
   mark(lookOf(doubts[0]), name(label), visible(doubts.map(doubt => doubt.text).join(' '))),
-  lookOf(doubts[0]) === 'possible' ? (i.possible_deviations ?? []).map((p, n) => [n ? '; ' : ': ', possibleTitle(p)]) : null,
+  lookOf(doubts[0]) === 'possible' ? i.possible_deviations.map((p, n) => [n ? '; ' : ': ', possibleTitle(p)]) : null,
 ]);
 
 /** Shows the text of a reason. @type {(doubt: Doubt) => HTMLElement} */

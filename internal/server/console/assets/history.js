@@ -51,7 +51,7 @@ const arrival = s => s.late && !s.part_of?.in_order ? h('span.tag', { title: `Sp
 
 const toldTwice = s => s.told_twice ? h('span.quiet', null, ' (told by a program and by a source)') : null;
 
-const broke = rules => rules?.length ? `, and broke ${rules.length === 1 ? 'rule' : 'rules'} ${rules.join(', ')}` : null;
+const broke = rules => rules.length ? `, and broke ${rules.length === 1 ? 'rule' : 'rules'} ${rules.join(', ')}` : null;
 
 // revised says what a step was before a late step changed that.
 const revised = ({ revision: r, part_of: fold }) => r ? h('div.why.withdrawn', null, h('b', null, 'Revised'), ` at ${moment(r.time)}, ${fold?.in_order ? 'with the rest of its transaction' : 'after a late step'}. At first it was ${r.conformance}`,
@@ -73,7 +73,7 @@ export function finding(spec, version, f, shownRule) {
 const violatedBy = s => s.findings.filter(f => ['broken', 'overdue'].includes(wordOf(f))).map(f => f.rule);
 
 /** Reports whether a step shows an unchecked finding as a possible deviation. @type {(s: object, f: {listed_as?: string, rule: string}) => boolean} */
-const isPossibleAt = (s, f) => f.listed_as === 'possible' && possibleOf(s).some(p => p.rule === f.rule);
+const isPossibleAt = (s, f) => f.listed_as === 'possible' && s.possible_deviations.some(p => p.rule === f.rule);
 
 // reasons shows what is wrong with a step. With repeats, an earlier step of its line has told why it is a consequence.
 function reasons(spec, version, s, repeats, told) {
@@ -91,12 +91,10 @@ function reasons(spec, version, s, repeats, told) {
 
 const timeout = s => s.timed_out && !s.findings.some(f => !f.rule) ? h('div.why.timeout', null, h('b', null, 'Timed out'), ': the next step did not come in time.') : null;
 
-const possibleOf = s => s.possible_deviations ?? []; // a server before v0.7.0 sends none
-
 /** Shows a possible deviation that the page has explained already. Only a rule has values to add. @type {(p: {explanation?: string}, rule?: object) => HTMLElement | null} */
 const valuesOf = (p, rule) => rule && p.explanation ? h('div.why.possible', null, possibleMark(), ': ', name(particulars(p.explanation, rule))) : null;
 
-const lookOf = s => violatedBy(s).length || s.timed_out ? 'violates' : styleOf(s) || (possibleOf(s).length ? 'possible' : '');
+const lookOf = s => violatedBy(s).length || s.timed_out ? 'violates' : styleOf(s) || (s.possible_deviations.length ? 'possible' : '');
 
 // line shows one step, or with fold the steps of a transaction.
 function line({ spec, spec_version: version }, { steps, fold }, before, longest, marked, told) {
@@ -111,7 +109,7 @@ function line({ spec, spec_version: version }, { steps, fold }, before, longest,
     h('span.when', { title: new Date(t).toString() }, clock(t), !before || date(t) !== date(timeOf(before)) ? h('small', null, date(t)) : null),
     h('span.wait', { title: 'Time since the step before' }, before ? `+${duration(Math.max(0, wait))}` : '', h('i', { style: { width: `${(100 * Math.max(0, wait) / longest).toFixed(1)}%` } })),
     h('div', null, what, provenanceOf(s),
-      steps.map((s, n) => [reasons(spec, version, s, steps.slice(0, n).some(styleOf), told), possibleOf(s).map(p => p.id === told.possible ? valuesOf(p, told.rule) : possibleAtStep(p)), fold?.in_order ? null : revised(s), timeout(s)])));
+      steps.map((s, n) => [reasons(spec, version, s, steps.slice(0, n).some(styleOf), told), s.possible_deviations.map(p => p.id === told.possible ? valuesOf(p, told.rule) : possibleAtStep(p)), fold?.in_order ? null : revised(s), timeout(s)])));
 }
 
 // withoutRows returns a step as it is without the findings about existing rows, which are only stored with it.
@@ -121,12 +119,10 @@ function withoutRows(s) {
   return { ...s, findings, explanation, conformance: ofRows.length && !explanation && s.conformance === 'forbidden' ? 'ok' : s.conformance };
 }
 
-const placeOf = s => Number(s.place) || Number(s.seq); // an older server has no places
-
 // shownSteps returns the steps that have happened, in their order. A step has its transaction as part_of, if that has a fold, and
 // all its steps are there.
 export function shownSteps(stored) {
-  const steps = stored.filter(s => !isSetAside(s)).map(withoutRows).sort((a, b) => placeOf(a) - placeOf(b));
+  const steps = stored.filter(s => !isSetAside(s)).map(withoutRows).sort((a, b) => Number(a.place) - Number(b.place));
   const bySeq = new Map(steps.map(s => [s.seq, s]));
   for (const { fold } of steps) {
     if (fold?.seqs.every(seq => bySeq.has(seq))) fold.seqs.forEach(seq => { bySeq.get(seq).part_of = fold; });

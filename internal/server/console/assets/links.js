@@ -10,7 +10,7 @@ import { findingsOf, violates } from './rules.js';
 const first = 20, atOnce = 4;
 
 // loadLinks reads the newest linked instances, or all that an instance names. It does not fail, since a page is useful without them.
-export async function loadLinks({ links = [] }, all, signal) {
+export async function loadLinks({ links }, all, signal) {
   const list = links.map(id => ({ id })).reverse(), waiting = list.slice(0, all ? list.length : first);
   await Promise.all(Array.from({ length: atOnce }, async () => {
     for (let one; (one = waiting.shift());) {

@@ -34,7 +34,7 @@ async function* read(fields, signal, onCursor, alive) {
       const message = JSON.parse(line);
       if (message.error) throw new Error(message.error.message);
       if (message.result.cursor) onCursor?.(message.result.cursor);
-      yield message.result.reports || [];
+      yield message.result.reports;
     }
   }
 }

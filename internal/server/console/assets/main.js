@@ -224,7 +224,7 @@ async function notice() {
     return;
   }
   const isNews = b => !noticed.has(keyOf(b)) && Date.parse(b.last_time) > recent && b.id !== data?.spot?.id;
-  const line = found?.blind_spots?.filter(isPossible).find(isNews);
+  const line = found?.blind_spots.filter(isPossible).find(isNews);
   if (!line) return;
   noticed.add(keyOf(line));
   announce(linkTo(line), possibleMark(), ' ', name(line.spec), ': ', possibleTitle(line.possible));

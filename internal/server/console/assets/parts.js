@@ -37,7 +37,7 @@ const meanings = {
 };
 
 // consequences shows the forbidden steps that a deviation led to.
-export const consequences = ({ consequences: c }, most = Infinity) => [`↳ then ${count(c.count, 'forbidden step')}`, c.examples?.length ? ', such as ' : null, (c.examples ?? []).slice(0, most).map((t, i) => [i ? '; ' : null, step(t)])];
+export const consequences = ({ consequences: c }, most = Infinity) => [`↳ then ${count(c.count, 'forbidden step')}`, c.examples.length ? ', such as ' : null, c.examples.slice(0, most).map((t, i) => [i ? '; ' : null, step(t)])];
 
 // mark says with a sign, a word and a colour what is wrong with a step.
 export const mark = (kind, text = words[kind], title = meanings[kind]) => h(`span.mark.${kind}`, { title }, h('span', { 'aria-hidden': 'true' }, `${signs[kind] || '…'} `), text);

@@ -55,7 +55,7 @@ function row(d, { periods, selectable }) {
     d.left ? '?' : stateOf(d),
     what,
     owner ? h('a', selectable ? toView({ owner, unassigned: '' }) : { href: link([], { spec: d.spec, owner }) }, name(owner)) : null,
-    !isDoubt(d) || d.course?.length ? course(d, periods) : null,
+    !isDoubt(d) || d.course.length ? course(d, periods) : null,
     Number(d.count) || !isDoubt(d) ? [number(d.count), unit ? h('small', unit) : null] : null,
     [lastOf(d) ? ago(lastOf(d)) : null, instance ? h('small', h('a', { href: instanceLink(instance) }, name(instance))) : null],
   ];

@@ -20,17 +20,17 @@ import { possibleMark, possibleTitle } from './doubts.js';
  * @property {string} text
  * @property {string} count
  * @property {string} total
- * @property {string} [title] A server of an earlier release sends no title, task or advice.
- * @property {string} [task]
- * @property {string} [advice]
+ * @property {string} title
+ * @property {string} task
+ * @property {string} advice
  * @property {string} [first_time]
  * @property {string} [last_time]
- * @property {string[]} [course]
+ * @property {string[]} course
  * @property {Occurrence} [example]
  * @property {Possible} [possible]
  * @property {{state: string, owner: string, note: string}} [triage]
  */
-/** @typedef {{blind_spots?: Doubt[], marked_blind_spots?: Doubt[]}} Response */
+/** @typedef {{blind_spots: Doubt[], marked_blind_spots: Doubt[]}} Response */
 /** @typedef {Record<string, string>} Query */
 
 /** The heading for each task. The command and the notifications have the same. */
@@ -43,7 +43,7 @@ export const tasks = new Map([
 ]);
 
 /** Returns the doubts of a response, in all states. @type {(found: Response) => Doubt[]} */
-export const allDoubts = found => [...(found.blind_spots ?? []), ...(found.marked_blind_spots ?? [])];
+export const allDoubts = found => [...found.blind_spots, ...found.marked_blind_spots];
 
 /** Tells a doubt from a deviation. @type {(entry: object) => boolean} */
 export const isDoubt = entry => 'marks' in entry;
@@ -52,12 +52,12 @@ export const isDoubt = entry => 'marks' in entry;
 export const isPossible = b => Boolean(b.possible);
 
 /** Returns the heading under which a doubt stands, or '' if its task is unknown. @type {(b: Doubt) => string} */
-export const headingOf = b => tasks.get(b.task ?? '') ?? '';
+export const headingOf = b => tasks.get(b.task) ?? '';
 
 /** Says what is in doubt. @type {(b: Doubt) => HTMLElement} */
 export function doubtTitle(b) {
   if (b.possible) return h('span.title', possibleMark(), ': ', possibleTitle(b.possible));
-  return h('span.title', name(b.title || b.text));
+  return h('span.title', name(b.title));
 }
 
 /**

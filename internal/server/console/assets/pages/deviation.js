@@ -5,7 +5,7 @@ import { h, name } from '../dom.js';
 import { aboutVersion, api, transition } from '../api.js';
 import { many, moves } from '../charts.js';
 import { triageForm } from '../decision.js';
-import { course, decided, firstOf, headlineOf, lastOf, lookOf, missing, nearbyLosses, span, stateOf, titleOf, upgrade, worstFirst } from '../deviations.js';
+import { course, decided, firstOf, lastOf, lookOf, missing, nearbyLosses, span, stateOf, titleOf, worstFirst } from '../deviations.js';
 import { exampleOf, inCommon, loadDiagnosis, loadPossibleExample } from '../diagnosis.js';
 import { ago, moment, number } from '../format.js';
 import { graph } from '../graph.js';
@@ -24,7 +24,7 @@ function named({ path, query }) {
 }
 const stepOf = query => ({ from: query.from || '', action: query.action || '', to: query.to || '' });
 
-export const title = ({ query }, { d, spot }) => spot ? spot.possible ? `Possible deviation: ${spot.possible.title}` : spot.title || 'Not checked' : d && titleOf(d).textContent || query.name || 'Deviation';
+export const title = ({ query }, { d, spot }) => spot ? spot.possible ? `Possible deviation: ${spot.possible.title}` : spot.title : d && titleOf(d).textContent || query.name || 'Deviation';
 
 // loadRule returns the versions of a rule, the one to show, and for a deadline where instances are overdue.
 async function loadRule(spec, { rules }, rule, version, signal) {
@@ -51,7 +51,6 @@ async function loadDoubt(b, query, signal) {
 
 export async function load(params, signal) {
   const asked = named(params), first = await api.deviations({ ...worstFirst, ...asked, limit: 1 }, signal);
-  if (!first.summary) return { found: first };
   const doubt = allDoubts(first).find(b => asked.ids && b.id === asked.ids);
   if (doubt) return loadDoubt(doubt, params.query, signal);
   const known = asked.ids || asked.rule || params.query.action ? first.list[0] : null;
@@ -95,7 +94,7 @@ function demand({ rule }, title = '') {
     h('p.demand', null,
       deadline ? 'After ' : atEach(rule.actions[0]), names(rule.actions, 'or'), rule.when ? [', when ', expression(rule.when)] : null,
       deadline ? [', it expects ', names(rule.expect, 'or'), ' within ', expression(rule.within)] : [', it requires ', expression(rule.require)],
-      rule.for_every?.length ? [' for every ', names(rule.for_every, 'and')] : null,
+      rule.for_every.length ? [' for every ', names(rule.for_every, 'and')] : null,
       rule.per.length ? [', separately for each ', names(rule.per, 'and')] : null, '.')];
 }
 
@@ -189,7 +188,6 @@ function doubtPage({ found, spot: b, example }, params) {
 export function view(data, params) {
   const { found, d, r, spec, version, changes, learned, diagnosis, example } = data;
   const crumbs = h('p.crumbs', null, h('a', { href: listLink() }, 'Deviations'), spec ? [' / ', h('a', { href: specLink(spec) }, name(spec))] : null, d || data.spot ? ` / ${(d || data.spot).id}` : null);
-  if (!found.summary) return h('div', null, crumbs, headline('unknown', headlineOf(found)), upgrade());
   if (data.spot) return h('div', null, crumbs, doubtPage(data, params));
   if (!d) return h('div', null, crumbs, absent(data, params));
   const t = d.transition, at = (time, instance) => time && [time, instance ? [' ', h('a', { href: instanceLink(instance) }, name(instance))] : null];

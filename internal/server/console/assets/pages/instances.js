@@ -73,7 +73,7 @@ export function view(data, { query }) {
       query.q ? filter(query, null, `…${query.q}…`, 'q', query.q) : null),
     stateFilters(query, counts),
     h('form.expression', { onsubmit: e => { e.preventDefault(); location.hash = link(['instances'], { ...query, after: '', where: expression.value }).slice(1); } }, expression, h('button', null, 'Filter')),
-    failures?.length ? h('p.violates', null, `${failures.length} shards do not answer: their instances are missing here.`) : null,
+    failures.length ? h('p.violates', null, `${failures.length} shards do not answer: their instances are missing here.`) : null,
     instances.length ? table([['Instance'], ['State'], ['Specification', 'wide'], ['Steps', 'number'], ['Began', 'wide'], ['Last step']], instances.map(i => ({
       key: i.id, class: styleOf(i) || violates(i) ? 'odd' : '',
       cells: [[h('a.main', { href: instanceLink(i.id) }, name(i.id)), findingsOf(i)],

@@ -4,7 +4,7 @@ import { h, name } from '../dom.js';
 import { api, settings } from '../api.js';
 import { ago, count, number } from '../format.js';
 import { change, command, empty, headline, lastViews, link, specLink } from '../parts.js';
-import { headlineOf, lookOfAll, missing, upgrade } from '../deviations.js';
+import { headlineOf, lookOfAll, missing } from '../deviations.js';
 import { commandOf, countIn, filters, requestOf, toView, withDoubts } from '../filters.js';
 import { entryTable } from '../rows.js';
 import { holdStill, selectionBar } from '../selection.js';
@@ -24,8 +24,7 @@ export async function load({ query }, signal) {
     query.spec ? api.namespaces().catch(() => null) : null, // the list of one specification does not name the others
   ]);
   lastViews.set(settings.namespace, query);
-  const facets = found.facets ?? { states: found.summary, owners: [] }; // a server of an earlier release has none
-  return { ...found, facets, changes, specs: all?.namespaces.find(n => n.name === settings.namespace)?.specs };
+  return { ...found, changes, specs: all?.namespaces.find(n => n.name === settings.namespace)?.specs };
 }
 
 // some shows the first items of a list, and the others on demand.
@@ -43,7 +42,7 @@ const accountList = all => h('ul.notes', null, all.map(a => h('li', { 'data-key'
 
 const beside = (found, checked) => h('aside', null,
   checked.length ? h('section', { 'data-key': 'checked' }, h('h2', null, 'Checked'), some(checked, checkedList)) : null,
-  found.accounts?.length ? h('section', { 'data-key': 'accounts' }, h('h2', null, 'Received'), some(found.accounts, accountList)) : null,
+  found.accounts.length ? h('section', { 'data-key': 'accounts' }, h('h2', null, 'Received'), some(found.accounts, accountList)) : null,
   found.changes.length ? h('section', { 'data-key': 'changes' }, h('h2', null, 'Who changed what'), h('ul.changes', null, found.changes.map(c => change(c)))) : null);
 
 // none says why the list is empty, and where else to look.
@@ -69,7 +68,7 @@ function rows(found, { doubts, facets }, query) {
 
 /** The headline begins with the deviations. What follows may be long, so it is smaller. @type {(found: object) => unknown} */
 function twoLevels(found) {
-  const [first, ...rest] = found.summary?.headline.split('; ') ?? [];
+  const [first, ...rest] = found.summary.headline.split('; ');
   return rest.length ? [name(first), h('span.hidden', '; '), h('span.rest', name(rest.join('; ')))] : headlineOf(found);
 }
 
@@ -77,7 +76,6 @@ export function view(found, { query }) {
   const well = latest.status && health(latest.status);
   const aside = well && h(`a.aside${well.kind ? '.' + well.kind : ''}`, { href: link(['cluster']) }, h('b', null, well.kind ? `✕ ${well.title}` : '✓ Cluster healthy'), h('span', null, well.line));
   const top = [headline(lookOfAll(found), twoLevels(found), null, aside), missing(found)];
-  if (!found.summary) return h('div', null, top, upgrade());
   const checked = found.checked.filter(c => c.spec);
   if (!checked.length && found.summary.nothing_checked && !found.blind_spots.length && !query.spec) {
     return h('div', null, top,

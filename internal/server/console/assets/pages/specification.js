@@ -7,7 +7,7 @@ import { graph, keyOf, legend } from '../graph.js';
 import { many, moves } from '../charts.js';
 import { change, command, headline, link, quoted, step } from '../parts.js';
 import { countBadges, countsNote, loadCounts } from '../counts.js';
-import { headlineOf, linkTo, lookOfAll, missing, stateOf, titleOf, upgrade, worstFirst } from '../deviations.js';
+import { headlineOf, linkTo, lookOfAll, missing, stateOf, titleOf, worstFirst } from '../deviations.js';
 import { entryTable } from '../rows.js';
 import { ruleLink, violations } from '../rules.js';
 import { doubtsIn } from '../unchecked.js';
@@ -63,7 +63,7 @@ export function view({ model, learned, stays, found, rules, counts, deviations, 
   const said = h('p.quiet', { 'data-own': keyOf(spec, fields, all) });
   const choice = (key, text) => h('a', { href: link(['specifications', spec], { version: query.version, view: key }), 'aria-current': mode === key ? 'true' : null }, text);
   const notFixed = entry => entry.state !== 'fixed';
-  const s = found.summary, list = (found.list ?? []).filter(notFixed), doubts = doubtsIn(found, {}).filter(notFixed);
+  const s = found.summary, list = found.list.filter(notFixed), doubts = doubtsIn(found, {}).filter(notFixed);
   // What a sealed model did not have may have happened since.
   const taken = new Set(deviations.map(d => JSON.stringify(d.transition))), unseen = (model.coverage?.unseen || []).filter(t => !taken.has(JSON.stringify(t)));
   const grade = info.equivalent ? ', and allows the same as the specification' : '';
@@ -71,7 +71,7 @@ export function view({ model, learned, stays, found, rules, counts, deviations, 
     headline(lookOfAll(found), [name(spec), h('small', null, ` version ${info.spec_version}`)],
       [headlineOf(found), '. ', learned ? `Its model is ${modeOf(info)}${grade}. ` : null,
         `${number((model.coverage?.total ?? 0) - unseen.length)} of ${number(model.coverage?.total ?? 0)} transitions have been taken.`]),
-    missing(found.failures.length ? found : model), s ? null : upgrade(),
+    missing(found.failures.length ? found : model),
     model.warnings.length ? h('details.warnings', { 'data-key': 'warnings', open: model.warnings.length <= 3 }, h('summary', null, `${count(model.warnings.length, 'warning')}${learned ? ' about its model' : ''}`),
       model.warnings.map(text => h('p.why.unknown', null, name(text)))) : null,
     h('div.split', null,
@@ -79,7 +79,7 @@ export function view({ model, learned, stays, found, rules, counts, deviations, 
         mode === 'deviations' && !deviations.length ? h('p.quiet', null, 'The graph has no step that deviates.')
           : graph(spec, fields, all, { tall: true, badges: countBadges(counts, spec, info.spec_version), said: g => { if (sentence[mode]) said.textContent = sentence[mode](g); } }), legend(learned || all.some(m => ['unknown', 'new'].includes(m.mark))), said, countsNote(counts, spec)),
       h('aside', null,
-        listed('Deviations', list.map(d => item(linkTo(d), titleOf(d), number(d.count), stateOf(d))), true, s ? s.back + s.open + s.known : 0),
+        listed('Deviations', list.map(d => item(linkTo(d), titleOf(d), number(d.count), stateOf(d))), true, s.back + s.open + s.known),
         listed('Rules', rules.map(ruleItem), true),
         listed('Keeps the state', stays.map(stayItem), true),
         listed('Never happened', unseen.map(t => item('', step(t), '')), false),

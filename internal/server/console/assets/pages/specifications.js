@@ -33,11 +33,11 @@ function breakdown(deviations = [], doubts = []) {
 }
 
 export function view({ specifications: all, total, found }, { query }) {
-  const open = Map.groupBy(found.list || [], d => d.spec), doubts = Map.groupBy(found.blind_spots || [], b => b.spec), partial = found.list_truncated || found.failures.length > 0;
+  const open = Map.groupBy(found.list, d => d.spec), doubts = Map.groupBy(found.blind_spots, b => b.spec), partial = found.list_truncated || found.failures.length > 0;
   const rows = query.sort === 'name' ? all : all.toSorted((a, b) => open.has(b.name) - open.has(a.name) || doubts.has(b.name) - doubts.has(a.name));
   const openOf = spec => {
     const n = (open.get(spec)?.length ?? 0) + (doubts.get(spec)?.length ?? 0);
-    return n ? h('a', { href: link([], { spec }) }, atLeast(n, { partial })) : partial || !found.summary ? '?' : '';
+    return n ? h('a', { href: link([], { spec }) }, atLeast(n, { partial })) : partial ? '?' : '';
   };
   const sort = (key, text) => h('a', { href: link(['specifications'], { q: query.q, sort: key }), 'aria-current': (query.sort || '') === key ? 'true' : null }, text);
   return h('div', null, headline(total ? lookOfAll(found) : '', query.q ? `${count(total, 'specification')} with “${visible(query.q)}”` : count(total, 'specification'), total ? headlineOf(found) : ''), missing(found),
