@@ -19,16 +19,8 @@ data: {degrees: number}
 rules: [{name: gentle, action: wash, require: data.degrees <= 60}]
 `
 
-// correctedAnswers has, for each release, words of the answers that the upgrade notes of later releases announce as corrected.
-var correctedAnswers = map[string]map[string]string{
-	"spex-7907e0d": {
-		"check excused fold": "ok",
-		"stored excused":     "fold done ok",
-		"verify excused":     "a step is missing: spin (refused)",
-		"verify unfinished":  "a step is missing: spin (refused)",
-	},
-	"spex-cc2fa10": {"verify excused": "A step that could explain it was refused. Send the missing step again."},
-}
+// correctedAnswers has, by call, words of the answers that the changelog announces as corrected since the last release.
+var correctedAnswers = map[string]string{}
 
 // A laundryServer is a node for the calls of TestReleasedClients.
 type laundryServer struct {

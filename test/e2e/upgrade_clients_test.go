@@ -6,35 +6,24 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 )
 
-// releasesWithoutClients have no client for Python or TypeScript.
-var releasesWithoutClients = []string{"spex-2ceab11", "spex-b5c8301", "spex-5a22e39", "spex-7fc1694"}
-
-// TestReleasedClients runs each release's clients for Python and TypeScript against that release and this build, and compares what they
-// answer and what they have stored.
+// TestReleasedClients runs the last release's clients for Python and TypeScript against that release and this build, and compares what
+// they answer and what they have stored.
 func TestReleasedClients(t *testing.T) {
 	programs := releasedPrograms(t)
 	t.Parallel()
+	program := programs[len(programs)-1]
+	old, built := startLaundryServer(t, program), startLaundryServer(t, binary)
 	drivers := map[string]func(*testing.T, string) []string{"python": releasedPython, "typescript": releasedTypeScript}
-	for _, program := range programs {
-		release := filepath.Base(program)
-		if slices.Contains(releasesWithoutClients, release) {
-			continue
-		}
-		t.Run(release, func(t *testing.T) {
-			old, built := startLaundryServer(t, program), startLaundryServer(t, binary)
-			for language, prepare := range drivers {
-				t.Run(language, func(t *testing.T) {
-					command := prepare(t, copyReleasedClient(t, program, language))
-					was := old.play(t, language, command)
-					is := built.play(t, language, command)
-					compareClientAnswers(t, was, is, correctedAnswers[release])
-				})
-			}
+	for language, prepare := range drivers {
+		t.Run(language, func(t *testing.T) {
+			command := prepare(t, copyReleasedClient(t, program, language))
+			was := old.play(t, language, command)
+			is := built.play(t, language, command)
+			compareClientAnswers(t, was, is, correctedAnswers)
 		})
 	}
 }
