@@ -11,7 +11,6 @@ import {
   type BeginOptions,
   type HeaderValue,
   type Id,
-  type Lenient,
   type Options,
   SpexError,
   type StepOptions,
@@ -45,12 +44,12 @@ export class Spex {
    * Reports that an instance begins, and returns the request id. It neither waits nor throws.
    * A second beginning counts as a step back to the initial state, unless it has the same `requestId`.
    */
-  begin(spec: string, id: Id, options?: Lenient<BeginOptions>): string {
+  begin(spec: string, id: Id, options?: BeginOptions): string {
     return this.#add(id, { spec }, options).requestId;
   }
 
   /** Reports a step, and returns its request id. It neither waits nor throws. */
-  step(id: Id, action: string, options?: Lenient<StepOptions>): string {
+  step(id: Id, action: string, options?: StepOptions): string {
     return this.#add(id, { action }, options).requestId;
   }
 
@@ -58,7 +57,7 @@ export class Spex {
    * Reports a step, and waits for its verdict. Spex stores a forbidden step too.
    * @throws SpexError if the step is refused or dropped. After "TIMEOUT" it is still queued: do not report it again.
    */
-  async check(id: Id, action: string, options: Lenient<StepOptions> & { timeoutMs?: number } = {}): Promise<Verdict> {
+  async check(id: Id, action: string, options: StepOptions & { timeoutMs?: number } = {}): Promise<Verdict> {
     const { entry } = this.#add(id, { action }, options);
     if (!entry) {
       return { conformance: "unchecked", explanation: DISABLED, state: "", revisable: false, uncheckedRules: [] };

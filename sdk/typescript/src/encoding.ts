@@ -3,7 +3,7 @@ import { isUint8Array } from "node:util/types";
 import { causesOf, MAX_CAUSES, traceOf } from "./context.js";
 import { fieldsOf } from "./fields.js";
 import { BEGINNING } from "./missing.js";
-import type { BeginOptions, Lenient, Options, StepOptions } from "./types.js";
+import type { BeginOptions, Options, StepOptions } from "./types.js";
 import { isEncodable, isName, MAX_NAME_BYTES, requestIdOf, textOf } from "./values.js";
 
 /** Spex keeps a time as 64 bits of nanoseconds since 1970. */
@@ -12,7 +12,7 @@ const MAX_TRACE_LENGTH = 8 << 10;
 const RFC_3339 = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:(\.\d{1,9})\d*)?(?:Z|([+-]\d\d)(?::?(\d\d))?)$/i;
 
 /** What the options of `begin` and `step` may have. */
-export type CallOptions = Lenient<BeginOptions & StepOptions>;
+export type CallOptions = BeginOptions & StepOptions;
 
 /** What a call reports: the specification of an instance that begins, or an action. */
 export type Event = { spec: unknown } | { action: unknown };

@@ -1,7 +1,7 @@
 import { senderOf } from "./context.js";
 import { stepOf } from "./encoding.js";
 import { ErrorLog } from "./log.js";
-import type { BeginOptions, Id, Lenient, RowOptions, StepOptions } from "./types.js";
+import type { BeginOptions, Id, RowOptions, StepOptions } from "./types.js";
 import { idOf } from "./values.js";
 
 const log = new ErrorLog();
@@ -10,9 +10,9 @@ const log = new ErrorLog();
  * Returns the JSON of a step for `insert into spex_outbox (step) values ($1)`. It needs no client, and never throws:
  * an unusable option is left out with a warning, and the relay keeps aside a row with an unusable id or action.
  */
-export function outboxRow(id: Id, action: string, options?: Lenient<StepOptions> & RowOptions): string;
+export function outboxRow(id: Id, action: string, options?: StepOptions & RowOptions): string;
 /** Returns the JSON with which an instance of the specification `begins` begins. */
-export function outboxRow(id: Id, options: Lenient<BeginOptions> & RowOptions & { begins: string }): string;
+export function outboxRow(id: Id, options: BeginOptions & RowOptions & { begins: string }): string;
 export function outboxRow(id: Id, second: unknown, third?: unknown): string {
   const hasAction = typeof second !== "object" || third !== undefined;
   const options = ((hasAction ? third : second) ?? {}) as StepOptions & RowOptions & { begins?: string };

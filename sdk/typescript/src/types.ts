@@ -41,16 +41,16 @@ interface EventOptions {
   /** The state afterwards. Default: the specification decides. */
   state?: string;
   /** When it happened. As text, it needs a time zone. Default: now. */
-  time?: Date;
+  time?: Date | string;
   /**
    * Spex stores one step for each request id of an instance. Default: a new UUIDv7.
    * Do not pass a Date, whose text has no milliseconds.
    */
-  requestId?: string;
+  requestId?: Id;
   /** Default: the trace of the active OpenTelemetry span, or of `headers`. */
   traceId?: string;
   /** The headers of the incoming message, for the trace in `traceparent` and the causes in `baggage`. */
-  headers?: Readonly<Record<string, string | string[] | undefined>> | { get(name: string): string | null };
+  headers?: Readonly<Record<string, HeaderValue>> | { get(name: string): HeaderValue } | readonly (string | object)[];
 }
 
 /** The details of a beginning. */
@@ -66,23 +66,13 @@ export interface StepOptions extends EventOptions {
   /** The version that the step gave the row of its instance. It orders steps, whatever their times say. */
   version?: number | bigint | string;
   /** The request ids of the steps that this step follows from. Only the last 16 count. */
-  after?: readonly string[];
+  after?: readonly Id[];
   /** The specification with which Spex adopts the instance, if it began before you reported steps. */
   adopt?: string;
 }
 
 /** The value of a header, as web frameworks and message brokers give it. */
 export type HeaderValue = string | Uint8Array | readonly (string | Uint8Array)[] | null | undefined;
-
-interface OtherForms {
-  time: string;
-  requestId: Id;
-  after: readonly Id[];
-  headers: Readonly<Record<string, HeaderValue>> | { get(name: string): HeaderValue } | readonly (string | object)[];
-}
-
-/** Options that may also have a time as text in RFC 3339, request ids as numbers, and headers as bytes or lists. */
-export type Lenient<T> = { [Name in keyof T]: T[Name] | (Name extends keyof OtherForms ? OtherForms[Name] : never) };
 
 /** What `outboxRow` takes in place of the settings of a client. */
 export interface RowOptions {
