@@ -21,17 +21,17 @@ defmodule ConfigTest do
     refute inspect(config) =~ "secret"
   end
 
-  test "a released program keeps its namespace" do
+  test "the namespace comes from its variable, also beside a :url" do
     System.put_env("SPEX_NAMESPACE", "shop")
     on_exit(fn -> System.delete_env("SPEX_NAMESPACE") end)
-    assert Config.new!([url: "http://localhost:1"], :service).namespace == "default"
+    assert Config.new!([url: "http://localhost:1"], :service).namespace == "shop"
     assert Config.new!([], :service).namespace == "shop"
     assert Config.new!([url: "http://localhost:1"], :manager).namespace == "shop"
   end
 
-  test "only a released program on OTP 25 connects unverified, and never with a token" do
+  test "servers are always verified" do
     verify = fn opts, kind -> Config.new!([url: "https://localhost:1"] ++ opts, kind).endpoints.tls[:verify] end
-    assert verify.([], :service) == if(System.otp_release() == "25", do: :verify_none, else: :verify_peer)
+    assert verify.([], :service) == :verify_peer
     assert verify.([token: "secret"], :service) == :verify_peer
     assert verify.([ca: "system"], :service) == :verify_peer
     assert verify.([], :manager) == :verify_peer

@@ -19,9 +19,6 @@ defmodule SpexService.Config do
   Beyond loopback, a token needs `https` or `SPEX_TOKEN_PLAIN=1`. `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES`
   say who takes the steps.
 
-  If `SpexService` is started with `:url`, it ignores `SPEX_NAMESPACE` and `SPEX_DISABLED`. On OTP 25, it then verifies
-  the servers only if it has a token, `:cert` or `:ca`. For the system's authorities, set `:ca` to `"system"`.
-
   The manager also has the library's `:impl_models_dir`, `:check_transition_timeouts_on_start?` and `:test_mode?`, and:
 
   | option | meaning |
@@ -54,12 +51,9 @@ defmodule SpexService.Config do
   def new!(given, kind) do
     opts = Keyword.merge(Application.get_all_env(:spex_client), given)
     opts = Enum.reject(opts, fn {_, value} -> value == nil end)
-    # A released program names its :url. It must still reach its servers, and find its instances.
-    as_released? = kind == :service and given[:url] != nil
-    defaults = if as_released?, do: [], else: defaults(kind)
-    config = struct(__MODULE__, defaults ++ opts)
+    config = struct(__MODULE__, defaults(kind) ++ opts)
     check!(config)
-    %{config | endpoints: Endpoints.new!(opts, as_released?), namespace: namespace(config)}
+    %{config | endpoints: Endpoints.new!(opts), namespace: namespace(config)}
   end
 
   @doc false

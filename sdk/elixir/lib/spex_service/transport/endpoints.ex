@@ -11,8 +11,8 @@ defmodule SpexService.Transport.Endpoints do
   @type header :: {String.t(), String.t()}
   @typep token :: nil | function()
 
-  @spec new!(keyword(), boolean()) :: t()
-  def new!(opts, as_released?) do
+  @spec new!(keyword()) :: t()
+  def new!(opts) do
     text = opts[:url] || variable("SPEX_URL") || "http://127.0.0.1:7380"
     urls = for url <- String.split(text, ","), do: url!(url)
 
@@ -20,7 +20,7 @@ defmodule SpexService.Transport.Endpoints do
       urls: Enum.shuffle(urls),
       turns: :atomics.new(1, []),
       token: unless_exposed(token(opts), urls),
-      tls: if(Enum.any?(urls, &(&1.scheme == "https")), do: tls!(opts, as_released?), else: []),
+      tls: if(Enum.any?(urls, &(&1.scheme == "https")), do: tls!(opts), else: []),
       process: random_name(),
       sender: sender()
     }
@@ -64,18 +64,11 @@ defmodule SpexService.Transport.Endpoints do
     url
   end
 
-  @spec tls!(keyword(), boolean()) :: keyword()
-  defp tls!(opts, as_released?) do
+  @spec tls!(keyword()) :: keyword()
+  defp tls!(opts) do
     ca = opts[:ca] || variable("SPEX_CA")
     cert = opts[:cert] || variable("SPEX_CERT")
-    secured? = Enum.any?([ca, cert, token(opts)])
-
-    if as_released? and System.otp_release() < "26" and not secured? do
-      Logger.warning("Spex: the servers' certificates are not verified: set SPEX_CA to a file, or to `system`")
-      [verify: :verify_none]
-    else
-      TLS.options!(ca || "system", cert, opts[:key] || variable("SPEX_KEY"))
-    end
+    TLS.options!(ca || "system", cert, opts[:key] || variable("SPEX_KEY"))
   end
 
   # A function keeps the token out of crash reports.
