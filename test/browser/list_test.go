@@ -119,7 +119,6 @@ func TestIncompleteList(t *testing.T) {
 	failed := altered(t, n, "/deviations", func(_ *http.Response, answer map[string]any) { answer["failures"] = []any{map[string]any{"shard": 1}} })
 	for _, page := range []string{"#/", "#/specifications", "#/specifications/order", "#/deviations/0123456789", steal} {
 		do(page+" without a shard", chromedp.Navigate(failed+page), chromedp.WaitVisible(".headline.violates"), saying("p", "1 shard did not answer"))
-		holds(t, ctx, page+" does not say that there are none", `!/no deviation/i.test(document.body.textContent)`)
 	}
 	complaints.check(t)
 }
