@@ -11,10 +11,14 @@ import (
 )
 
 // Newest is the highest level that this build knows.
-const Newest = 13
+const Newest = 14
 
 // Released is the level of the newest release.
 const Released = 13
+
+// Oldest is the lowest level at which a cluster serves, and that a peer must know. A cluster with older data takes it first. So only
+// code that reads stored data or applies log entries may ask for a level up to Oldest.
+const Oldest = Released
 
 // Levels 2 and 3 came with 9e873ce. 2ceab11 has level 1.
 const (
@@ -316,6 +320,8 @@ const (
 	// PairedWithdrawals: a missed deadline that the same step finds and withdraws is not excused, so that its withdrawal has a finding.
 	PairedWithdrawals = 13
 )
+
+// Level 14 is not released. New behaviour of a state machine begins there.
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a
 // new name, since an earlier build would give the old name another result.
