@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 
@@ -30,6 +31,8 @@ type catalogReplica struct {
 	changes signal.Broadcast
 	agenda  agenda
 	lease   *catalogLease
+	// hasOldestLevel is set once isOutdated has seen feature.Oldest, so that no later request locks the machine for it.
+	hasOldestLevel atomic.Bool
 }
 
 func newCatalog(n *Node) *catalogReplica {

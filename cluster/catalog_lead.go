@@ -45,7 +45,7 @@ func (c *catalogReplica) whileLeading(ctx context.Context, work leaderWork) {
 			work.everyNode(ctx)
 		}
 		term, leading := c.group.Leading()
-		atOnce = leading && work.lead(ctx, term)
+		atOnce = leading && !c.isOutdated() && work.lead(ctx, term)
 	}
 }
 

@@ -54,8 +54,8 @@ type NodeConfig struct {
 	// removed the node for good. It must not wait for the node.
 	OnRemoved func(error)
 	// OnStuck is called once, from a goroutine of the node, when the catalog's Raft is in
-	// a state that only a restart of the node ends: see shard.Config. It must not wait for
-	// the node.
+	// a state that only a restart of the node ends (see shard.Config), or when an outdated
+	// cluster still runs an old release. It must not wait for the node.
 	OnStuck func(error)
 	Logger  *slog.Logger
 	// HoldUpgrades keeps the node from raising the feature level of the cluster by itself.

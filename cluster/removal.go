@@ -53,8 +53,9 @@ func (n *Node) removalLoop(ctx context.Context) {
 }
 
 // registration returns the command that records this node's present addresses and zone in the catalog.
-func (n *Node) registration() *statev1.Command {
-	return &statev1.Command{
-		Principal: "node/" + n.cfg.Self.GetId(), Kind: &statev1.Command_RegisterNode{RegisterNode: &statev1.RegisterNode{Node: n.listing()}},
-	}
+func (n *Node) registration() *statev1.Command { return registrationOf(n.listing()) }
+
+// registrationOf returns the command that lists a node in the catalog.
+func registrationOf(node *statev1.Node) *statev1.Command {
+	return &statev1.Command{Principal: "node/" + node.GetId(), Kind: &statev1.Command_RegisterNode{RegisterNode: &statev1.RegisterNode{Node: node}}}
 }

@@ -2,15 +2,17 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
+
+// upgradePrincipal stands in the audit log for the nodes, if they raise the feature level by themselves.
+const upgradePrincipal = "spex/upgrade"
 
 // raiseLoop raises the feature level of the cluster to that of this build, once every node
 // knows that level. Only the leader of the catalog does so, unless it holds upgrades. On every node, raiseLoop also
@@ -27,7 +29,7 @@ func (c *catalogReplica) raiseLoop(ctx context.Context) {
 		lead: func(ctx context.Context, _ uint64) bool {
 			if cluster := c.machine.Cluster(); !c.node.cfg.HoldUpgrades && c.mayRaise(cluster) {
 				call, cancel := context.WithTimeout(ctx, c.node.cfg.RouteBudget)
-				_, err := c.raise(call, "spex/upgrade")
+				_, err := c.raise(call, upgradePrincipal)
 				cancel()
 				if err != nil && ctx.Err() == nil {
 					c.node.log.Info("could not raise the feature level of the cluster yet; the node tries again", "to", feature.Newest, "error", err)
@@ -42,18 +44,8 @@ func (c *catalogReplica) raiseLoop(ctx context.Context) {
 
 // mayRaise reports whether every node of the cluster knows the level of this build.
 func (c *catalogReplica) mayRaise(cluster catalog.Cluster) bool {
-	return cluster.ID != "" && cluster.FeatureLevel < feature.Newest && c.checkNodesUpgraded() == nil
-}
-
-// checkNodesUpgraded returns a refusal if a node does not know the level of this build.
-func (c *catalogReplica) checkNodesUpgraded() error {
-	for _, node := range c.machine.Nodes() {
-		if node.GetFeatureLevel() < feature.Newest {
-			return refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but not %d: upgrade the node first",
-				node.GetName(), node.GetFeatureLevel(), feature.Newest)
-		}
-	}
-	return nil
+	isBehind := func(node *statev1.Node) bool { return node.GetFeatureLevel() < feature.Newest }
+	return cluster.ID != "" && cluster.FeatureLevel < feature.Newest && !slices.ContainsFunc(c.machine.Nodes(), isBehind)
 }
 
 // writeLevel is the feature level of the entries that the groups on this node write.
@@ -61,14 +53,15 @@ func (c *catalogReplica) writeLevel() uint32 {
 	return min(max(c.machine.Cluster().FeatureLevel, 1), feature.Newest)
 }
 
-// raise raises the feature level of the cluster to that of this build. It refuses while a node does
+// raise raises the feature level of the cluster to that of this build. The catalog refuses while a node does
 // not know that level. An empty principal stands for the caller.
 func (c *catalogReplica) raise(ctx context.Context, principal string) (*catalog.Result, error) {
-	// The catalog checks again. But a node of feature level 1 would halt at the command.
-	if err := c.checkNodesUpgraded(); err != nil {
-		return nil, err
-	}
-	return c.propose(ctx, &statev1.Command{Principal: principal, Kind: &statev1.Command_RaiseFeatureLevel{RaiseFeatureLevel: &statev1.RaiseFeatureLevel{Level: feature.Newest}}})
+	return c.propose(ctx, raiseCommand(principal, feature.Newest))
+}
+
+// raiseCommand returns the command that raises the feature level of the cluster.
+func raiseCommand(principal string, level uint32) *statev1.Command {
+	return &statev1.Command{Principal: principal, Kind: &statev1.Command_RaiseFeatureLevel{RaiseFeatureLevel: &statev1.RaiseFeatureLevel{Level: level}}}
 }
 
 // FinishUpgrade raises the feature level of the cluster to that of this build.

@@ -17,13 +17,10 @@ import (
 func NewCluster(clusterName string, o Outcome) (*statev1.FormCluster, error) {
 	form := &statev1.FormCluster{ClusterId: o.ClusterID, ClusterName: clusterName, Shards: o.Shards, Replicas: o.Replicas, FeatureLevel: feature.Newest}
 	for _, m := range o.Members {
-		form.Nodes = append(form.Nodes, m.Node())
-		form.FeatureLevel = min(form.FeatureLevel, max(m.FeatureLevel, 1))
-	}
-	if form.FeatureLevel >= feature.Zones {
-		for i, m := range o.Members {
-			form.Nodes[i].Zone = m.Zone
-		}
+		node := m.Node()
+		node.Zone = m.Zone
+		form.Nodes = append(form.Nodes, node)
+		form.FeatureLevel = min(form.FeatureLevel, m.FeatureLevel)
 	}
 	placement, err := plan.FirstShards(planNodes(o.Members), int(o.Shards), int(o.Replicas))
 	if err != nil {

@@ -3,7 +3,10 @@ package gossip
 import (
 	"fmt"
 
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // MemberStatus is what gossip reports about a node. It is only a rumour, so it never costs a node
@@ -54,7 +57,7 @@ type Member struct {
 	Status        MemberStatus
 }
 
-// Node returns the member in the form that the catalog stores. It leaves out the zone, which a cluster may not know yet.
+// Node returns the member in the form that the catalog stores. It leaves out the zone, which an outdated cluster may not know.
 func (m Member) Node() *statev1.Node {
 	return &statev1.Node{
 		Id:            m.ID,
@@ -64,4 +67,25 @@ func (m Member) Node() *statev1.Node {
 		FeatureLevel:  m.FeatureLevel,
 		Version:       m.Version,
 	}
+}
+
+// CheckRelease returns a refusal if a node runs a release that is too old to share a cluster with this one.
+func CheckRelease(node *statev1.Node) error {
+	if node.GetFeatureLevel() >= feature.Oldest {
+		return nil
+	}
+	return refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
+		"the node %s runs Spex %s with feature level %d, and this release works only beside nodes with level %d or higher: "+
+			"stop all nodes, and start the new release on their data directories (docs/upgrading.md)",
+		node.GetName(), node.GetVersion(), node.GetFeatureLevel(), feature.Oldest)
+}
+
+// CheckReleases returns the first refusal of CheckRelease for the members that are alive.
+func CheckReleases(members []Member) error {
+	for _, m := range members {
+		if err := CheckRelease(m.Node()); err != nil && m.Status == StatusAlive {
+			return err
+		}
+	}
+	return nil
 }

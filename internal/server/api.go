@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/transport"
 )
 
-// gate stands between the API and the node. It refuses calls until the node is open.
+// gate stands between the API and the node. It refuses calls until the node is open, and while its cluster is outdated.
 type gate struct {
 	*cluster.Node // set before open becomes true, and never changed afterwards
 	open          atomic.Bool
@@ -27,10 +27,13 @@ func (g *gate) CheckLoaded() error {
 }
 
 func (g *gate) check() error {
-	if g.open.Load() {
-		return nil
+	if !g.open.Load() {
+		return transport.StatusFromError(errStarting())
 	}
-	return transport.StatusFromError(errStarting())
+	if err := g.CheckLevel(); err != nil {
+		return transport.StatusFromError(err)
+	}
+	return nil
 }
 
 // serveClients begins to answer clients.

@@ -304,14 +304,6 @@ func (s *Server) enterCluster(node *cluster.Node, o bootstrap.Outcome) error {
 			return err
 		}
 		form.Settings = s.cfg.Settings.Proto()
-		if form.Settings.AutoSplit && form.FeatureLevel < feature.Zones {
-			s.log.Warn("the new cluster begins without --auto-split, since a server has an earlier release: set auto_split after the upgrade")
-			form.Settings.AutoSplit = false
-		}
-		if form.Settings.SettleTimeNanos != 0 && form.FeatureLevel < feature.SettleTime {
-			s.log.Warn("the new cluster begins with the default settle_time, since a server has an earlier release: set it after the upgrade")
-			form.Settings.SettleTimeNanos = 0
-		}
 		form.DeadAfterNanos = int64(s.cfg.DeadAfter)
 		if err := node.Form(s.ctx, form); err != nil {
 			return err
