@@ -7,7 +7,7 @@
 // instance's shard, at most one hop away: a node that does not lead answers
 // with the leader it knows, and the node that received the request tries that leader.
 //
-// Node is a front. Its rooms are the packages in the folder internal, and replicaSet; node_rooms.go gives them what they need.
+// The parts of a Node are the packages in the folder internal, and replicaSet; node_parts.go gives them what they need.
 // The files api_*.go serve the public API, and peer_*.go serve other nodes.
 //
 // # Who decides what

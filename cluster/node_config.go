@@ -39,7 +39,7 @@ type NodeConfig struct {
 	// Without Deliver only Raft's timers detect a lost leader.
 	Deliver func(ctx context.Context, group uint32, message any) (any, error)
 	Gone    func(ctx context.Context, nodeID string) bool
-	// Probe and SetRelays are the methods of rpc.PeerNet. They are optional, but only together. Without them the node
+	// Probe and SetRelays are the methods of transport.PeerNet. They are optional, but only together. Without them the node
 	// takes it that nodes can call each other in both directions or not at all.
 	Probe     func(ctx context.Context, nodeID string) (*peerv1.Links, error)
 	SetRelays func(relays map[string]string)

@@ -1,5 +1,5 @@
 // Package fsm holds the replicated state machines of Spex. A [Shard] keeps instances, and has their steps judged by the rules and
-// transitions of their specifications; only the verdicts of a learned model come from its leader. The [Catalog] keeps what the whole
+// transitions of their specifications; only the verdicts of a learned model come from its leader. The catalog keeps what the whole
 // cluster must agree on.
 //
 // A machine is a pure function of the Raft log entries that were applied to it. One goroutine calls Apply and Restore. Any number of
@@ -10,20 +10,20 @@
 //	fsm -> catalog --------------> machine
 //	fsm -> recordstore -> judge -> machine
 //
-// These packages lie in fsm/internal, and their comments define the terms that this package uses too. Package judge decides verdicts,
+// The comments of these packages define the terms that this package uses too. Package judge decides verdicts,
 // recordstore keeps instances on disk, catalog is the catalog, and machine has what both state machines share. This package has the shard,
 // which is all that needs both the judge and the store: commands, request ids, held steps, positions, timers, migrations, splits,
-// snapshots, and reads. aliases.go gives programs the names of the other packages that they need.
+// snapshots, and reads.
 //
 // The methods of Shard lie in shard*.go, by subject. Each other file has a helper type, with the few methods of Shard that lead to it.
 //
-// # Released names
+// # Terse names
 //
-// Programs use the exported names, so they stay, although some are terse. In the usual terms:
+// In the usual terms:
 //
 //   - Lists of instances: [Only] is the filter, [Place] the cursor, [Candidate] a found instance, and [StepChoice] picks the steps to read.
 //   - An instance: an [Expectation] is an open deadline of a rule, and a [Doubt] a reason why it is not fully checked.
-//   - Timers: [Due] is a deadline that has passed. A [Horizon] gives the watermark of each specification.
+//   - Timers: [Due] is a deadline that has passed. A machine.Horizon gives the watermark of each specification.
 //   - Learned models: a [Case] is a step that awaits its verdict, and [Evidence] the specification and model by which the leader judges it.
 //   - Dry runs: a [Trial] is one, [Tried] its result for a stored instance, [Difference] a changed verdict, and [Checked] a step of an event
 //     log that is not ok.

@@ -2,7 +2,7 @@
 
 package shard
 
-// loseTail does nothing in this build. See package internal/sys/broken for builds that
+// loseTail does nothing in this build. See package failpoint for builds that
 // break their promises.
 func loseTail(Config) {}
 

@@ -24,7 +24,7 @@ const (
 )
 
 // snapshotTurns makes the groups of a host write their full snapshots one after the other:
-// the catalog, and shards below fsm.LevelDisk. It is safe for concurrent use.
+// the catalog, and shards below feature.Disk. It is safe for concurrent use.
 type snapshotTurns struct {
 	// token holds a token while a group writes a snapshot.
 	token chan struct{}

@@ -28,7 +28,7 @@ import (
 // The Backend owns the request and may keep or change it.
 //
 // Methods are called concurrently and must return soon after ctx is done. For every failure that
-// has a reason they return an *fsm.Error. The server logs any other error, unless it comes from the
+// has a reason they return an *refusal.Error. The server logs any other error, unless it comes from the
 // context, and answers it as REASON_INTERNAL. An answer must stay below MaxResponseBytes: pages end
 // early rather than exceed it.
 type Backend interface {

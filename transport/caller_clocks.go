@@ -56,7 +56,7 @@ type suspect struct {
 	certain bool
 }
 
-// newCallerClocks returns Callers that name wrong clocks in a log.
+// newCallerClocks returns callerClocks that name wrong clocks in a log.
 func newCallerClocks(log *slog.Logger) *callerClocks {
 	return &callerClocks{log: log, lines: rate.NewLimiter(rate.Every(logEvery), logBurst), suspects: map[callerClock]*suspect{}, named: map[callerClock]time.Time{}}
 }

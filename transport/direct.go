@@ -18,7 +18,7 @@ import (
 
 // This file calls unary methods of a gRPC service of the same process, without a connection and without encoding.
 
-// DirectConn is a client connection that calls the methods given to Handle itself. Set it up before the first call; then it is safe
+// DirectConn is a client connection that calls the methods given to HandleDirect itself. Set it up before the first call; then it is safe
 // for concurrent use. A method may change and keep its request. It can send neither headers nor trailers.
 type DirectConn struct {
 	// ClientConnInterface gets streams and all other calls.

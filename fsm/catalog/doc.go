@@ -1,7 +1,6 @@
 // Package catalog is the replicated state machine for what the whole cluster must agree on: its identity and settings, the nodes, the
 // placement of replicas, the specifications with their models, triage, tokens and their holders, the last backup, and how far sources have
-// read. It judges no step, and stores no instance. Every node has a replica. Package machine has the rules that it keeps. Programs use it
-// as fsm.Catalog, which gets every exported method of [Catalog], so a release freezes them.
+// read. It judges no step, and stores no instance. Every node has a replica. Package machine has the rules that it keeps.
 //
 // The catalog calls no shard. The leader of each shard reads it, and proposes the differences to its own log. What a shard has found out
 // comes back in the command ReportShard, which may be repeated.

@@ -133,7 +133,7 @@ func (j *Judge) EffectiveEventTime(in *Instance, at, commit int64) int64 {
 }
 
 // HasRowFields reports whether an observation has any of the fields about database rows: a backfill, a key by which its row counts only
-// once, or links to related instances. These fields need feature.Past. Packages rows and rules decide what they mean.
+// once, or links to related instances. These fields need feature.Past. RowKeys and package rules decide what they mean.
 func HasRowFields(o *statev1.Observation) bool {
 	return o.GetPast() != nil || o.GetOnce() != nil || len(o.GetLinks()) > 0
 }

@@ -56,7 +56,7 @@ func (m *RowKeys) Link(links []string) {
 // RowNovelty says whether a step that counts once for a row has been counted before.
 type RowNovelty uint8
 
-// The values of Novelty.
+// The values of RowNovelty.
 const (
 	RowNew RowNovelty = iota
 	RowRepeated

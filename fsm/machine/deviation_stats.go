@@ -59,7 +59,7 @@ type DeviationStats struct {
 	Histogram ledger.Course
 	// Withdrawn counts the steps that this shard has found not to deviate after all, but that another shard had counted, as the parent did
 	// before a split. WithdrawnConsequences is the same for steps that were forbidden only as a result of the deviation. This shard cannot
-	// lower the other's counts, so readers subtract both from the sum of all shards (package debt).
+	// lower the other's counts, so readers subtract both from the sum of all shards (deviationsum.Net).
 	Withdrawn, WithdrawnConsequences uint64
 	// Earlier names a few steps of the deviation from before its last one. If a late step shows that the last one was allowed after all,
 	// one of these replaces it.

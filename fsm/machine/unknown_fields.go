@@ -14,12 +14,12 @@ import (
 // This file finds what this build does not know in the messages of a log, so that
 // a replica refuses an entry that it would apply only in part.
 
-// shape lists the parts of a message in which something unknown can hide, so that the function In
+// shape lists the parts of a message in which something unknown can hide, so that the function unknownIn
 // need not visit every string of every command.
 type shape struct {
 	messages, enums []protoreflect.FieldDescriptor
 	// oneofs has the oneofs with messages among their members. To find the member that is set, the
-	// function In needs one call for each oneof, not one for each member.
+	// function unknownIn needs one call for each oneof, not one for each member.
 	oneofs []protoreflect.OneofDescriptor
 }
 
@@ -78,7 +78,7 @@ func inRules(m protoreflect.ProtoMessage) string {
 // depth. It returns a description of the first one, or "". The message must be an entry, a
 // payload, or part of one.
 //
-// Every new field or value must come with a new feature level. The function In is the safety net
+// Every new field or value must come with a new feature level. The function unknownIn is the safety net
 // for a field or value without one: a replica that ignored a part of a command would diverge from a
 // replica that applied the whole command.
 func unknownIn(m protoreflect.Message) string {

@@ -13,7 +13,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// additionsFlag makes TestBruteRules long: go test ./model -run Brute -additions 500000
+// additionsFlag makes TestBruteRules long: go test ./internal/model -run Brute -additions 500000
 var additionsFlag = flag.Int("additions", 50_000, "additions that TestBruteRules decides")
 
 // seedFlag draws other models.

@@ -129,7 +129,7 @@ func TestMonitoringNamesMetrics(t *testing.T) {
 		}
 	}
 	if have, err := os.ReadFile(file); err != nil || string(have) != page {
-		t.Errorf("docs/cli/metrics.md is old (%v): run go test ./server -run TestMonitoringNamesMetrics -update", err)
+		t.Errorf("docs/cli/metrics.md is old (%v): run go test ./internal/server -run TestMonitoringNamesMetrics -update", err)
 	}
 }
 
@@ -167,7 +167,7 @@ func metricsPage(t *testing.T, registry *prometheus.Registry) string {
 		rows = append(rows, "| `"+m[1]+"` | "+labels+"| "+help+" |\n")
 	}
 	slices.Sort(rows)
-	return `<!-- Generated from the help texts of the metrics: go test ./server -run TestMonitoringNamesMetrics -update -->
+	return `<!-- Generated from the help texts of the metrics: go test ./internal/server -run TestMonitoringNamesMetrics -update -->
 
 # Metrics of a node
 

@@ -7,7 +7,7 @@ import (
 
 // This file encodes the list in which a sender names the fields that it had to leave out of a step's data or an instance's metadata.
 
-// LeftOutKey is the name of the field, in data or metadata, that lists the fields which were left out. List makes its value.
+// LeftOutKey is the name of the field, in data or metadata, that lists the fields which were left out. LeftOutList makes its value.
 const LeftOutKey = "__dropped__"
 
 const (
@@ -16,7 +16,7 @@ const (
 	maxListBytes = 128
 )
 
-// LeftOutList returns the value of Key: the sorted names with commas between them, or "*" if they cannot be written so in 128 bytes.
+// LeftOutList returns the value of LeftOutKey: the sorted names with commas between them, or "*" if they cannot be written so in 128 bytes.
 func LeftOutList(names []string) string {
 	for _, name := range names {
 		if name == anyField || strings.Contains(name, ",") || CheckIdentifier("field", name) != nil {
@@ -30,7 +30,7 @@ func LeftOutList(names []string) string {
 	return list
 }
 
-// LeftOutNames returns the field names in a value that List has made. The single name "*" stands for every absent field.
+// LeftOutNames returns the field names in a value that LeftOutList has made. The single name "*" stands for every absent field.
 func LeftOutNames(list string) []string {
 	if list == "" {
 		return nil

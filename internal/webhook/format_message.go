@@ -87,7 +87,7 @@ type Message struct {
 
 	// stored is when the first step was stored.
 	stored time.Time
-	// console is Sender.Console.
+	// console is Origin.Console.
 	console string
 }
 

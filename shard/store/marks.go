@@ -234,7 +234,7 @@ func (m *marks) writeLocked(next map[uint32]replicaMark) error {
 	return nil
 }
 
-// replace does the same as internal/sys/atomicfile, but on the file system of the log store.
+// replace does the same as safefile.Write, but on the file system of the log store.
 // So a test can reset the marks and the log store to the same moment, as a crash does.
 func (m *marks) replace(content []byte) error {
 	tmp := m.path + tmpSuffix

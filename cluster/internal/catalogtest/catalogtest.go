@@ -1,4 +1,4 @@
-// Package catalogtest fills catalogs for the tests of package cluster and its rooms.
+// Package catalogtest fills catalogs for the tests of package cluster and its parts.
 package catalogtest
 
 import (

@@ -1,4 +1,5 @@
-// Package nodelog logs the steps that deviate, the findings of rules and possible deviations, each kind once, and at a limited rate.
+// Package nodelog keeps the log of a node short. It logs each kind of deviation, finding and possible deviation once, and at a limited rate
+// ([Deviations]). It sums up changes of leadership ([Leadership]), and leaves out what Raft says about its usual work ([ForRaft]).
 package nodelog
 
 import (
@@ -81,7 +82,7 @@ func (b *budget) allows(of specName, steps int) bool {
 	return false
 }
 
-// NewDeviations returns a Log that writes to log.
+// NewDeviations returns a Deviations that writes to log.
 func NewDeviations(log *slog.Logger) *Deviations {
 	return &Deviations{log: log, logged: map[loggedStep]*repetitions{}, lines: newBudget()}
 }
@@ -175,7 +176,7 @@ func lineFor(c string) (slog.Level, string) {
 	return slog.LevelWarn, "an instance took a step that its specification does not allow"
 }
 
-// ForgetInstances keeps the identifiers that the Log has seen so far out of its later lines.
+// ForgetInstances keeps the identifiers that l has seen so far out of its later lines.
 func (l *Deviations) ForgetInstances() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -23,7 +23,7 @@ const (
 	maxShards = 32
 )
 
-// Leadership logs the shards that a node leads. Create one with New.
+// Leadership logs the shards that a node leads. Create one with NewLeadership.
 type Leadership struct {
 	log     *slog.Logger
 	changed signal.Wake
@@ -32,7 +32,7 @@ type Leadership struct {
 	led map[uint32]bool
 }
 
-// NewLeadership returns a Log that writes to log.
+// NewLeadership returns a Leadership that writes to log.
 func NewLeadership(log *slog.Logger) *Leadership {
 	return &Leadership{log: log, changed: signal.NewWake(), led: map[uint32]bool{}}
 }

@@ -1,5 +1,5 @@
 // Package route brings a request to the replica that can respond: it finds the shard of an identifier and the leader of a group,
-// follows splits, and retries while leadership moves.
+// follows splits, and retries while leadership moves. A [Surveyor] asks the nodes who leads a group, and who is behind.
 //
 // # Finding the leader
 //

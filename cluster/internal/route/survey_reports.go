@@ -25,7 +25,7 @@ type Reports struct {
 	Names map[string]string
 }
 
-// ReportsOf sorts the answers of Asker.All.
+// ReportsOf sorts the answers of Surveyor.All.
 func ReportsOf(nodes []*statev1.Node, answers []*peerv1.StatusResponse) Reports {
 	r := Reports{Said: ByReplica(nodes, answers), Names: map[string]string{}}
 	for _, node := range nodes {
@@ -166,7 +166,7 @@ func WhyBehind(lead, own *peerv1.GroupStatus, node string) string {
 // replica from one that did not.
 const anyGroup = ^uint32(0)
 
-// ByReplica sorts the answers of Asker.All by node and group.
+// ByReplica sorts the answers of Surveyor.All by node and group.
 func ByReplica(nodes []*statev1.Node, answers []*peerv1.StatusResponse) Replicas {
 	groups := Replicas{}
 	for i, node := range nodes {

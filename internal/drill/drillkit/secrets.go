@@ -1,5 +1,5 @@
 // Package drillkit has what the cluster of spex drill --dev and the chaos tests share: the files with which a cluster runs as
-// in production, a caller that keeps sending a revoked token, and the search for panics in logs. Some faults show only when
+// in production, a caller that keeps sending a revoked token, free ports, and the search for panics in logs. Some faults show only when
 // tokens, a refused caller and a failure meet.
 package drillkit
 

@@ -11,7 +11,7 @@ import (
 )
 
 // CheckInit checks an InitInstance request and replaces its empty fields by their defaults. The
-// error is an *fsm.Error about the first field that is wrong. The other functions named Check do
+// error is an *refusal.Error about the first field that is wrong. The other functions named Check do
 // the same for their requests. If ids is nil, the request must have a request id.
 func CheckInit(r *spexv1.InitInstanceRequest, ids RequestIDs) error {
 	var c checks

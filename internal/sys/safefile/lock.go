@@ -17,6 +17,6 @@ var (
 	ErrNoLocks = errors.New("this system has no file locks")
 )
 
-// Lock creates the file if there is none, and locks it. It does not wait: the error wraps ErrHeld if
+// Lock creates the file if there is none, and locks it. It does not wait: the error wraps ErrLocked if
 // somebody else has the lock. Close releases it. Lock may be called concurrently.
 func Lock(path string) (io.Closer, error) { return lockFile(path) }

@@ -1,4 +1,4 @@
-// Package safefile replaces whole files: after a crash or a failed write, a
+// Package safefile lets processes share files safely. It locks them, and replaces them whole: after a crash or a failed write, a
 // reader finds either the old content or the new content, never a part of it.
 package safefile
 

@@ -18,7 +18,7 @@ var serving = []string{
 // machineClock names the functions of a node that may tell the time by the clock of their machine, each with the reason.
 var machineClock = map[string]string{
 	"cluster/node_config.go defaults":                 "sets the clock that the node compares with its peers",
-	"cluster/node_rooms.go newClock":                  "makes the cluster's clock of it",
+	"cluster/node_parts.go newClock":                  "makes the cluster's clock of it",
 	"cluster/peer_handler.go PeerStatus":              "tells it to peers, which compare it",
 	"cluster/peer_status.go localStatus":              "tells it to peers, which compare it",
 	"internal/auth/guard/guard.go now":                "a default: a server passes the cluster's clock",

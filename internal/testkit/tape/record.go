@@ -19,7 +19,7 @@ const (
 	maxCalls      = 30_000
 )
 
-// Snapshot is fsm.Snapshot. This package cannot import fsm, which imports it during a recording.
+// Snapshot is machine.Snapshot. This package cannot import fsm, which imports it during a recording.
 type Snapshot interface {
 	io.WriterTo
 	Index() uint64

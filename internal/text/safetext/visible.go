@@ -1,4 +1,4 @@
-// Package safetext makes text from users and other programs safe to print on a terminal.
+// Package safetext makes text from users and other programs safe to show: on a terminal, in Markdown, or in a spreadsheet.
 package safetext
 
 import (

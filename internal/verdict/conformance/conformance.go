@@ -1,5 +1,5 @@
 // Package conformance says in one word whether a step was fine. Of is the only function that decides it: everything
-// that shows a step passes its result on. State machines store some results, so a change raises fsm.FeatureLevel.
+// that shows a step passes its result on. State machines store some results, so a change needs a feature level.
 package conformance
 
 import (

@@ -5,7 +5,7 @@
 // its own state, so that the others can continue after one of them has gone wrong. A stay allows actions that keep the state, such as a
 // comment on an order. Unlike an ordinary loop, it neither keeps a state from being final nor restarts its time.
 //
-// State machines call the package while they apply a step. So a change of any result raises fsm.FeatureLevel, except for the sentences and
+// State machines call the package while they apply a step. So a change of any result needs a feature level, except for the sentences and
 // lists of explain.go, which are never stored.
 package lookup
 

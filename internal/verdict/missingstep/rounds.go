@@ -9,7 +9,7 @@ import (
 // number that the relay writes into the outbox's table after it has read rows. A database that loses a round, as in a failover, has lost
 // the commits of that round's steps, unless their rows are back in the table.
 //
-// State machines store a Log, so a change of any result raises the feature level.
+// State machines store a RoundLog, so a change of any result raises the feature level.
 
 const (
 	// ExactRounds is how many of an instance's newest deliveries a log keeps individually, at least.
@@ -71,7 +71,7 @@ func (l RoundLog) With(d Delivery) RoundLog {
 	return l + RoundLog(d.appendTo(make([]byte, 0, 24)))
 }
 
-// shortened returns the log with its newest Exact deliveries, and before them one summary of the older deliveries for each outbox.
+// shortened returns the log with its newest ExactRounds deliveries, and before them one summary of the older deliveries for each outbox.
 func (l RoundLog) shortened() RoundLog {
 	all := l.All()
 	cut := max(len(all)-ExactRounds, 0)

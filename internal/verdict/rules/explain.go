@@ -237,7 +237,7 @@ func (r *rule) whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 	}
 	switch f.Reason {
 	case missing:
-		if f.Text != "" { // the text is leftout.Key, unless it was erased
+		if f.Text != "" { // the text is spec.LeftOutKey, unless it was erased
 			return fmt.Sprintf("%s has no %q, and its sender has left out fields that were malformed or over a limit. Send fewer or shorter fields, in UTF-8.", place, f.Field)
 		}
 		if slices.Contains(r.GetPer(), f.Field) && f.FieldSeq == f.Seq && MayMeanEvery(r.Rule, f.Action) {

@@ -1,5 +1,5 @@
 // Package rules checks the steps of an instance against the rules of its specification, and against the timeouts of its states. The
-// replicated state machines run it and store its results, so any change of a result raises fsm.FeatureLevel. Package compile turns the
+// replicated state machines run it and store its results, so any change of a result needs a feature level. Package compile turns the
 // expressions of rules into the programs that this package runs.
 //
 // A rule is a requirement or a deadline. A requirement ("require") is a condition on each step with some actions, such as

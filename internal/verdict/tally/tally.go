@@ -47,7 +47,7 @@ type tally struct {
 	count          uint64
 	first, last    int64
 	minutes, hours series
-	// withdrawn is the debt of the shard; see package debt.
+	// withdrawn is the debt of the shard; see deviationsum.Net.
 	withdrawn uint64
 	// incomplete is set once a minute or hour was dropped because of maxFrequencies.
 	incomplete bool

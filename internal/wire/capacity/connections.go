@@ -1,4 +1,6 @@
-// Package capacity bounds the connections of a port. Each connection takes a file, and a node without files for its data ends.
+// Package capacity bounds what clients can take of a node: the connections of a port, and the bytes of the requests in flight ([Budget]).
+//
+// Each connection takes a file, and a node without files for its data ends.
 // Each port has its own limit, so the clients of one port cannot keep those of another out.
 package capacity
 

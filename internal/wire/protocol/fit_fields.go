@@ -16,7 +16,7 @@ import (
 // fits. It names them under spec.LeftOutKey, together with the names that are there already. unusable has the names of data fields that
 // the caller has left out itself.
 //
-// Fit returns the sorted names of the lost fields, those of unusable included, such as "data.note" and "meta.x". It replaces the
+// FitFields returns the sorted names of the lost fields, those of unusable included, such as "data.note" and "meta.x". It replaces the
 // maps of the step, and never changes them.
 func FitFields(step *spexv1.TransitionRequest, unusable ...string) (dropped []string) {
 	var ofData, ofMeta []string
@@ -25,7 +25,7 @@ func FitFields(step *spexv1.TransitionRequest, unusable ...string) (dropped []st
 	return append(ofData, ofMeta...)
 }
 
-// FitMeta is Fit for metadata alone. unusable has the names of its fields that the caller has left out itself.
+// FitMeta is FitFields for metadata alone. unusable has the names of its fields that the caller has left out itself.
 func FitMeta(fields map[string]string, unusable ...string) (kept map[string]string, dropped []string) {
 	return meta.fit(fields, unusable)
 }

@@ -34,7 +34,7 @@ func Errorf(reason typesv1.Reason, format string, args ...any) *Error {
 // Error returns the message for people.
 func (e *Error) Error() string { return e.Message }
 
-// Is reports whether target is an *Error with the same reason, so that errors.Is(err, &fsm.Error{Reason: r})
+// Is reports whether target is an *Error with the same reason, so that errors.Is(err, &Error{Reason: r})
 // checks for a reason.
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)

@@ -1,6 +1,7 @@
 // Package tlsfiles protects connections with certificates, keys and authorities from PEM files. It
 // reads the files again while the program runs, and keeps the former ones while new ones do not fit
-// together. Its errors name the address, the file, the names of the certificate, and its end.
+// together. Its errors name the address, the file, the names of the certificate, and its end. It also makes
+// the certificates of a cluster.
 //
 // Nodes authenticate each other with mutual TLS (mTLS). A node's certificate proves a role, not which node it is: it
 // has a DNS name (node.CLUSTER.spex) that follows from the cluster's name. So all nodes may share one, addresses may

@@ -38,7 +38,7 @@ type asyncWriter struct {
 	late    bool
 }
 
-// newAsyncWriter returns a Writer that passes lines on to the given one. If lines were dropped, it first writes the
+// newAsyncWriter returns an asyncWriter that passes lines on to the given one. If lines were dropped, it first writes the
 // line that lost returns for their number, as soon as the reader is back. lost may be nil.
 func newAsyncWriter(to io.Writer, lost func(lines int) []byte) *asyncWriter {
 	return &asyncWriter{to: to, lost: lost}

@@ -11,7 +11,7 @@ import (
 
 // This file writes the results of checks as JUnit XML, which CI systems show beside those of tests.
 
-// JUnitResult is what became of a Case.
+// JUnitResult is what became of a JUnitCase.
 type JUnitResult int
 
 // The results.

@@ -2270,7 +2270,7 @@ type InstanceRecord struct {
 	Involved *Involvements `protobuf:"bytes,1000,opt,name=involved,proto3" json:"involved,omitempty"`
 	// From feature level 11 on.
 	Missing []*MissingStep `protobuf:"bytes,1001,rep,name=missing,proto3" json:"missing,omitempty"`
-	// As rounds.Log encodes it. From feature level 12 on.
+	// As missingstep.RoundLog encodes it. From feature level 12 on.
 	Rounds        []byte `protobuf:"bytes,1002,opt,name=rounds,proto3" json:"rounds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

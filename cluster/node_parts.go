@@ -15,7 +15,7 @@ import (
 	"github.com/spexio/spex/shard"
 )
 
-// This file gives each room what it needs of its node.
+// This file gives each part what it needs of its node.
 
 func (n *Node) newClock() *clock.Clock {
 	return clock.New(clock.Node{
