@@ -132,7 +132,7 @@ func TestFirstInstallation(t *testing.T) {
 
 // lastRelease adds the image of the last release, and returns the directory of that release's chart.
 func (k *kubernetes) lastRelease() string {
-	build := exec.Command("../../.ci/compatible", "last-program")
+	build := exec.Command("../../.ci/compatible", "program")
 	build.Stderr = k.t.Output()
 	out, err := build.Output()
 	if err != nil {
