@@ -17,9 +17,8 @@ const behaviourDir = "testdata/behaviour"
 // TestReleasedBehaviour plays the same scripts against the last release and this build, and compares the answers.
 // testdata/behaviour/README.md describes the scripts.
 func TestReleasedBehaviour(t *testing.T) {
-	programs := releasedPrograms(t)
+	release := releasedProgram(t)
 	t.Parallel()
-	release := programs[len(programs)-1]
 	scripts, _ := filepath.Glob(behaviourDir + "/scripts/*.txt") // the pattern is valid
 	announced := announcedDifferences(t, release)
 

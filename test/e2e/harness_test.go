@@ -140,8 +140,9 @@ type servers struct {
 	// secrets is nil if the servers have neither TLS nor tokens. Otherwise new clients show token.
 	secrets *drillkit.Secrets
 	token   string
-	// env is added to the environment of commands.
-	env []string
+	// commands is the program that runs commands, if it is not the usual one. env is added to their environment.
+	commands string
+	env      []string
 	// betweenPrograms, if set, is called while replaceProgram has a node stopped.
 	betweenPrograms func(*node)
 }
@@ -359,7 +360,7 @@ type command struct {
 func (s *servers) startSpex(args ...string) *command {
 	s.t.Helper()
 	env := append([]string{"SPEX_ADDR=" + strings.Join(s.addresses(), ",")}, os.Environ()...)
-	return startSpex(s.t, slices.Concat(env, s.identity(), s.env), args...)
+	return startCommand(s.t, cmp.Or(s.commands, binary), slices.Concat(env, s.identity(), s.env), args...)
 }
 
 func startSpex(t *testing.T, env []string, args ...string) *command {

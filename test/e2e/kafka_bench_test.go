@@ -61,7 +61,7 @@ var topicBacklogs = []topicBacklog{
 // BenchmarkTopicsBesideReleases lets this build and the programs in SPEX_E2E_RELEASED read the same backlog from a simulated broker in
 // turns, each into a new node of the same program. Run it with -benchtime 1x.
 func BenchmarkTopicsBesideReleases(b *testing.B) {
-	programs := append(filepath.SplitList(os.Getenv(releasedBinaries)), binary)
+	programs := append(filepath.SplitList(os.Getenv(releasedBinary)), binary)
 	for _, backlog := range topicBacklogs {
 		for turn := range *kafkaTurns {
 			for _, program := range programs {

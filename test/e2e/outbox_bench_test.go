@@ -68,7 +68,7 @@ func BenchmarkOutbox(b *testing.B) {
 func BenchmarkRelayBesideReleases(b *testing.B) {
 	orders := (*outboxRows + 2) / 3
 	rows := backlogRows(orders)
-	programs := append(filepath.SplitList(os.Getenv(releasedBinaries)), binary)
+	programs := append(filepath.SplitList(os.Getenv(releasedBinary)), binary)
 	for _, setUp := range outboxSetUps {
 		for turn := range *outboxTurns {
 			for _, program := range programs {

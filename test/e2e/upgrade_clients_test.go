@@ -13,9 +13,8 @@ import (
 // TestReleasedClients runs the last release's clients for Python and TypeScript against that release and this build, and compares what
 // they answer and what they have stored.
 func TestReleasedClients(t *testing.T) {
-	programs := releasedPrograms(t)
+	program := releasedProgram(t)
 	t.Parallel()
-	program := programs[len(programs)-1]
 	old, built := startLaundryServer(t, program), startLaundryServer(t, binary)
 	drivers := map[string]func(*testing.T, string) []string{"python": releasedPython, "typescript": releasedTypeScript}
 	for language, prepare := range drivers {
@@ -49,7 +48,7 @@ func copyReleasedClient(t *testing.T, program, language string) (dir string) {
 	dir = t.TempDir()
 	source := filepath.Join(filepath.Dir(program), "..", "source", "sdk", language)
 	if err := os.CopyFS(dir, os.DirFS(source)); err != nil {
-		t.Fatalf("copy %s: %v: take %s from '.ci/compatible programs'", source, err, releasedBinaries)
+		t.Fatalf("copy %s: %v: take %s from '.ci/compatible program'", source, err, releasedBinary)
 	}
 	return dir
 }

@@ -144,9 +144,9 @@ func unanswered(t *testing.T, file, restarted string) (errs []string) {
 	return errs
 }
 
-// splitUnder splits shards while a program of an earlier release, with that feature level, writes and reads. None of its
-// calls fails. underLoad is as for restartUnderDrill.
-func splitUnder(s *servers, old string, level uint32, underLoad func(func())) {
+// splitUnder splits shards while the program of the last release writes and reads. None of its calls fails.
+// underLoad is as for restartUnderDrill.
+func splitUnder(s *servers, old string, underLoad func(func())) {
 	t := s.t
 	// Otherwise the leaders are spread anew after a split, which may leave the outcome of a write unknown.
 	s.spex("cluster", "pause")
@@ -160,17 +160,10 @@ func splitUnder(s *servers, old string, level uint32, underLoad func(func())) {
 	})
 	running.awaitSteps()
 	r := running.endBy(os.Interrupt)
-	if r.code != 0 && r.code != 1 {
+	if r.code != 0 {
 		t.Fatalf("the released drill during splits: exit status %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
-	report := decode[drillReport](t, r.stdout)
-	for _, v := range report.Violations {
-		// The drill of 2ceab11 expects that a retry with another event time is refused, which later releases accept.
-		if level >= 3 || v.Check != drill.CheckReuse {
-			t.Fatalf("the released drill during splits has found a violation: %s", r.stdout)
-		}
-	}
-	if report.Counts.Acknowledged < 100 {
+	if report := decode[drillReport](t, r.stdout); !report.OK || report.Counts.Acknowledged < 100 {
 		t.Errorf("the released drill during splits: %+v", report)
 	}
 	for _, o := range readDrillHistory(t, history).Operations {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,11 +17,7 @@ import (
 // serve every instance from the same directories, and retire the next version without a halt.
 func TestReleasedHaltEndsWithTheUpgrade(t *testing.T) {
 	t.Parallel()
-	released := releasedPrograms(t)
-	halting := slices.IndexFunc(released, func(path string) bool { return strings.HasSuffix(path, "7907e0d") })
-	if halting < 0 {
-		t.Skipf("NOT RUN: %s does not name the program of 7907e0d", releasedBinaries)
-	}
+	halting := earlierProgram(t, "7907e0d")
 	s := newServers(t, 3, "--shards", "1", "--spec-versions", "1")
 	stop := func() { // a node that stops takes a checkpoint
 		for _, nd := range s.nodes {
@@ -51,7 +46,8 @@ func TestReleasedHaltEndsWithTheUpgrade(t *testing.T) {
 		}
 	}
 
-	s.startRelease(released[halting])
+	s.commands = halting
+	s.startRelease(halting)
 	apply(1)
 	applyText(t, s, "{name: ballast, transitions: [[packed, send, sent]]}")
 	// The ballast has the log cut, so a replica cannot rebuild itself. The parcels are too few for their migration to cause a checkpoint.
@@ -66,11 +62,12 @@ func TestReleasedHaltEndsWithTheUpgrade(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	retire(1, released[halting])
+	retire(1, halting)
 	waitUntil(t, "two halts", 2*time.Minute, func() bool { return s.halts() >= 2 })
 	stop()
 
 	before := s.halts()
+	s.commands = ""
 	s.startRelease(binary)
 	s.awaitAgreement(time.Minute)
 	retire(2, binary)

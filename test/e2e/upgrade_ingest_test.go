@@ -47,7 +47,7 @@ var tankLives = [][5]tankStep{
 	{{"install", 0, ""}, {"fill", 5, ""}, {"draw", 5, ""}, {"seal", 0, ""}, {"fill", 1, "sealed"}},
 }
 
-// tanks is a log that spex ingest follows during an upgrade. It is nil for a release without ingest, and then checks nothing.
+// tanks is a log that spex ingest follows during an upgrade.
 type tanks struct {
 	s       *servers
 	c       *client.Client
@@ -63,9 +63,6 @@ type tanks struct {
 // startTanks has the ingest of a release follow an empty log.
 func startTanks(s *servers, old string) *tanks {
 	t := s.t
-	if !hasCommand(t, old, "ingest") {
-		return nil
-	}
 	log, err := os.Create(filepath.Join(s.dir, "tanks.jsonl"))
 	if err != nil {
 		t.Fatal(err)
@@ -121,10 +118,6 @@ func (k *tanks) write() {
 
 // during lets the log grow before, during and after a disturbance, and waits until Spex has all of it.
 func (k *tanks) during(disturb func()) {
-	if k == nil {
-		disturb()
-		return
-	}
 	func() {
 		stop := keepCalling(k.s.t, k.write)
 		defer stop()
@@ -142,21 +135,17 @@ func (k *tanks) during(disturb func()) {
 	})
 }
 
-// upgradeIngest replaces the ingest of the release by that of this build, on the same state directory. The log grows in between.
-func (k *tanks) upgradeIngest() {
-	if k == nil {
-		return
-	}
+// upgradeIngest replaces the ingest of the release by that of this build, on the same state directory. In between, it calls
+// meanwhile, and the log grows.
+func (k *tanks) upgradeIngest(meanwhile func()) {
 	k.linesOfRelease = k.lines
 	k.stopIngest(k.linesOfRelease)
+	meanwhile()
 	k.during(func() { k.startIngest(binary) })
 }
 
 // check ends ingest. Each line must be one step, and the list must have exactly the planted faults.
 func (k *tanks) check() {
-	if k == nil {
-		return
-	}
 	t := k.s.t
 	planted := map[string]uint64{}
 	for tank, steps := range k.written {

@@ -43,14 +43,24 @@ func TestReleasedOutboxes(t *testing.T) {
 			}
 			t.Run("upgraded", func(t *testing.T) {
 				t.Parallel()
-				for _, old := range releasedPrograms(t) {
-					if hasCommand(t, old, "outbox") {
+				for _, old := range storingPrograms(t) {
+					if hasOutbox(t, old) {
 						t.Run(filepath.Base(old), func(t *testing.T) { upgradeOutbox(t, server, old) })
 					}
 				}
 			})
 		})
 	}
+}
+
+// hasOutbox reports whether a release offers that command to a shell.
+func hasOutbox(t *testing.T, program string) bool {
+	t.Helper()
+	offer := startCommand(t, program, os.Environ(), "__complete", "").wait()
+	if offer.code != 0 || !strings.Contains(offer.stdout, "\nserver\t") {
+		t.Fatalf("%s offers no commands: %s%s", program, offer.stdout, offer.stderr)
+	}
+	return strings.Contains(offer.stdout, "\noutbox\t")
 }
 
 func (s *outboxServer) storedOutbox(release string) string {
@@ -77,6 +87,7 @@ func upgradeOutbox(t *testing.T, server *outboxServer, old string) {
 	s.must(err)
 	s.replaceOutbox(string(create))
 	s.startSpex()
+	s.spex.commands = old
 	s.applyWithoutDeadline("order")
 	s.leaveRows()
 
@@ -90,7 +101,7 @@ func upgradeOutbox(t *testing.T, server *outboxServer, old string) {
 	}
 
 	s.program = binary
-	s.spex.replaceProgram(s.spex.nodes[0], binary)
+	s.spex.upgradeOnlyNode()
 	s.takeOver()
 }
 

@@ -15,6 +15,7 @@ import (
 )
 
 const permitSpec = `name: permit
+model: specification
 transition_timeout: 1s
 transitions:
   - {from: draft, action: submit, to: submitted}
@@ -29,12 +30,10 @@ const (
 	wrongTargetRun = "submit submitted; refuse printed"
 )
 
-// permits is the load during an upgrade whose steps the releases treat differently.
+// permits is a load with accepted, forbidden, held and overdue steps, whose verdicts must outlast an upgrade.
 type permits struct {
 	t *testing.T
 	c *client.Client
-	// level is the feature level before the upgrade. Level 3 brought "model: specification", held steps and free request ids.
-	level uint32
 	// responses has the first response to each step, by instance.
 	responses map[string][]*client.StepResponse
 	// waiting is an instance of the old release in the state "submitted".
@@ -44,21 +43,9 @@ type permits struct {
 // startPermits applies the specification, and accepts a forbidden transition.
 func startPermits(s *servers) *permits {
 	p := &permits{t: s.t, c: s.dial(), responses: map[string][]*client.StepResponse{}}
-	version, err := p.c.Version(p.t.Context())
-	p.must(err)
-	if p.level = version.GetFeatureLevel(); p.level >= 3 {
-		p.apply("model: specification\ncause_timeout: 2s\n")
-	} else {
-		p.apply("")
-		p.run("submit submitted; grant granted; print printed")
-		p.run("submit submitted; refuse refused")
-		_, err = p.c.SealModel(p.t.Context(), "permit")
-		p.must(err)
-	}
-	if resp := p.run(wrongTargetRun); p.level < 5 && resp.GetVerdict() != client.VerdictStillEquivalent {
-		p.t.Fatalf("the old release does not judge by bisimilarity: %v", resp)
-	}
-	_, err = p.c.AcceptDeviations(p.t.Context(), client.Acceptance{Force: true, Expires: time.Now().Add(time.Hour), Review: client.Review{
+	p.apply("cause_timeout: 2s\n")
+	p.run(wrongTargetRun)
+	_, err := p.c.AcceptDeviations(p.t.Context(), client.Acceptance{Force: true, Expires: time.Now().Add(time.Hour), Review: client.Review{
 		Spec: "permit", Transitions: []*client.Transition{{From: "submitted", Action: "print", To: "printed"}}, Owner: "tests", Reason: "urgent permits",
 	}})
 	p.must(err)
@@ -96,10 +83,7 @@ func (p *permits) run(steps string) (last *client.StepResponse) {
 	for text := range strings.SplitSeq(steps, "; ") {
 		text, cause, follows := strings.Cut(text, " after ")
 		action, state, _ := strings.Cut(text, " ")
-		opts := []client.StepOption{client.WithEventTime(time.Now().AddDate(0, 0, -len(p.responses)))}
-		if p.level >= 3 {
-			opts = append(opts, client.WithRequestID(action))
-		}
+		opts := []client.StepOption{client.WithEventTime(time.Now().AddDate(0, 0, -len(p.responses))), client.WithRequestID(action)}
 		if follows {
 			opts = append(opts, client.WithAfter(cause))
 		}
@@ -114,11 +98,9 @@ func (p *permits) round() {
 	}
 	p.run(wrongTargetRun)
 	p.run("grant granted; print printed")
-	p.run("mislay mislaid; forge forged; grant granted") // it times out too
-	if p.level >= 3 {
-		p.run("print printed after grant; grant after submit") // the first cause never comes
-		p.run("submit; print after grant; grant")              // the held step needs a state, and is lost
-	}
+	p.run("mislay mislaid; forge forged; grant granted")   // it times out too
+	p.run("print printed after grant; grant after submit") // the first cause never comes
+	p.run("submit; print after grant; grant")              // the held step needs a state, and is lost
 }
 
 // load reports steps until stop is called. No other method may be called meanwhile.
@@ -169,7 +151,7 @@ func (p *permits) checkStored() {
 		}
 	}
 	p.t.Logf("%d steps of permits: %d forbidden, %d held, %d timeouts", steps, forbidden, held, timeouts)
-	if forbidden == 0 || timeouts == 0 || held == 0 && p.level >= 3 {
+	if forbidden == 0 || timeouts == 0 || held == 0 {
 		p.t.Error("the load lacks one of these kinds")
 	}
 }
@@ -183,11 +165,9 @@ func (p *permits) checkUpgraded() {
 		}
 	}
 	want("ok", p.run(acceptedRun))
-	if p.level >= 3 {
-		want("forbidden", p.run(wrongTargetRun))
-		want("forbidden", p.note(p.c.Transition(p.t.Context(), p.waiting, "refuse", "printed")))
-	}
-	if applied := p.apply("model: specification\ncause_timeout: 3s\n"); applied.GetAcceptancesKeptCount() != 1 {
+	want("forbidden", p.run(wrongTargetRun))
+	want("forbidden", p.note(p.c.Transition(p.t.Context(), p.waiting, "refuse", "printed")))
+	if applied := p.apply("cause_timeout: 3s\n"); applied.GetAcceptancesKeptCount() != 1 {
 		p.t.Errorf("the acceptance does not carry over: %v", applied)
 	}
 	want("ok", p.run(acceptedRun))

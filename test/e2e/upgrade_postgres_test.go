@@ -15,8 +15,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/spexio/spex/internal/feature"
 )
 
 // Each crate fills a page, so that few rows need many queries.
@@ -38,7 +36,7 @@ steps:
   - {spec: crate, table: crates, id: e.after.id, state: e.after.status, begins: e.op == "c"}
   - {spec: crate, table: labels, once: true, id: e.after.crate_id, action: '"label"'}`,
 	}
-	// depotWithoutLabels is for releases in which an instance has only one table.
+	// depotWithoutLabels is for releases before level 9, in which an instance has only one table.
 	depotWithoutLabels = depotSetup{
 		spec: `{name: crate, model: specification, transitions: [[empty, pack, packed], [packed, send, sent]]}`,
 		mapping: `name: jobs
@@ -52,15 +50,12 @@ steps:
 // positions in Spex.
 func TestReleasedPostgresCursors(t *testing.T) {
 	t.Parallel()
-	for _, old := range releasedPrograms(t) {
+	for _, old := range storingPrograms(t) {
 		for name, scenario := range map[string]func(*depot){
 			"stopped": (*depot).stopped, "killed": (*depot).killed, "first-reading": (*depot).killedInTheFirstReading,
 		} {
 			t.Run(filepath.Base(old)+"/"+name, func(t *testing.T) {
 				t.Parallel()
-				if !hasCommand(t, old, "ingest") {
-					t.Skip("nothing to test: the release has no ingest")
-				}
 				scenario(openDepot(t, old))
 			})
 		}
@@ -82,7 +77,8 @@ func openDepot(t *testing.T, old string) *depot {
 	d := &depot{old: old, states: map[string][]string{}}
 	d.database = databaseBeside(t, startPostgres(t), newServers(t, 1, "--shards", "2"))
 	d.spex.startRelease(old)
-	d.hasLabels = d.spex.featureLevel() >= feature.Past
+	d.spex.commands = old
+	d.hasLabels = d.spex.featureLevel() >= 9
 	d.sql(depotTables)
 	setup := depotWithLabels
 	if !d.hasLabels {
@@ -208,8 +204,7 @@ func (d *depot) takeOver(last string) result {
 	d.set("2", "packed", "sent", "packed")
 	planted := map[string]uint64{"packed": 1}
 	d.label("3")
-	d.spex.replaceProgram(d.spex.nodes[0], binary)
-	d.await("the upgrade to finish", func() bool { return d.spex.featureLevel() == feature.Newest })
+	d.spex.upgradeOnlyNode()
 
 	ingest := d.follow(binary)
 	d.set(last, "packed", "sent")

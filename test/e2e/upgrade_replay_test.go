@@ -13,13 +13,13 @@ import (
 	"github.com/spexio/spex/client"
 )
 
-// TestRollingUpgradeUnderAReplay replays a log again and again, while three servers are upgraded from the newest release, split
+// TestRollingUpgradeUnderAReplay replays a log again and again, while three servers are upgraded from the last release, split
 // their shards, and lose one node for good. Every replay has the counts of an undisturbed one, and every step stays.
 func TestRollingUpgradeUnderAReplay(t *testing.T) {
 	t.Parallel()
-	released := releasedPrograms(t)
+	old := releasedProgram(t)
 	s := newServers(t, 3, "--shards", "2")
-	s.startRelease(released[len(released)-1])
+	s.startRelease(old)
 	r := newReplays(s)
 	for _, nd := range s.nodes {
 		r.during("the upgrade of "+nd.name, func() { s.replaceProgram(nd, binary) })

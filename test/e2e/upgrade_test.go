@@ -3,42 +3,28 @@
 package e2e
 
 import (
-	"errors"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/feature"
 )
 
-// releasedBinaries is the environment variable with the programs of released versions, separated like
-// a PATH.
-const releasedBinaries = "SPEX_E2E_RELEASED"
+// releasedBinary is the environment variable with the program of the last release.
+const releasedBinary = "SPEX_E2E_RELEASED"
 
-// releasedPrograms returns the programs of the releases, the oldest first, or skips the test.
-func releasedPrograms(t *testing.T) []string {
+// releasedProgram returns the program of the last release, or skips the test.
+func releasedProgram(t *testing.T) string {
 	t.Helper()
-	released := filepath.SplitList(os.Getenv(releasedBinaries))
-	if len(released) == 0 {
-		t.Skipf("NOT RUN: %s names no program of a released version", releasedBinaries)
+	program := os.Getenv(releasedBinary)
+	if program == "" {
+		t.Skipf("NOT RUN: %s does not name the program of the last release", releasedBinary)
 	}
-	return released
+	return program
 }
 
-// hasCommand reports whether a program offers a command to a shell. Unlike the help, that list has one form in all releases.
-func hasCommand(t *testing.T, program, name string) bool {
-	t.Helper()
-	offer := startCommand(t, program, os.Environ(), "__complete", "").wait()
-	if offer.code != 0 || !strings.Contains(offer.stdout, "\nserver\t") {
-		t.Fatalf("%s offers no commands: %s%s", program, offer.stdout, offer.stderr)
-	}
-	return strings.Contains("\n"+offer.stdout, "\n"+name+"\t")
-}
-
-// holdUpgrades is a variable and no flag, since the oldest release would refuse the flag.
+// holdUpgrades lets an upgrade wait for 'spex cluster upgrade --finish'.
 const holdUpgrades = "SPEX_HOLD_UPGRADES=true"
 
 // startRelease starts all nodes with the program of a release, and waits until they are ready. They keep env when they are upgraded.
@@ -78,29 +64,20 @@ func (s *servers) featureLevel() uint32 {
 
 // TestRollingUpgrade upgrades the nodes of a cluster one after another, during drills.
 // Nodes of both releases work together in between, in every share, and clients of both reach both. As the
-// servers hold the upgrade, a node can go back to the earlier release until somebody finishes it.
+// servers hold the upgrade, a node can go back to the last release until somebody finishes it.
 // The replicas agree in every mixture, and steps keep their verdicts. Then the cluster splits its shards,
-// under a drill of the earlier release. All the while ingest follows a log: first that of the release, and last that of this build.
-// Long instances stay whole, and get pieces only when they are written after the upgrade.
-// With -short, only the last release has the drills during restarts, and not during the rollback.
+// under a drill of the last release. All the while ingest follows a log: first that of the release, and last that of this build.
+// Long instances stay whole. With -short, the rollback has no drills.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	released := releasedPrograms(t)
-	for i, old := range released {
-		drills := !testing.Short() || i == len(released)-1
-		t.Run(filepath.Base(old), func(t *testing.T) { upgradeFrom(t, old, drills) })
-	}
-}
-
-// upgradeFrom upgrades a cluster of an earlier release. Without drills, only permits, diaries and the log are written during a restart.
-func upgradeFrom(t *testing.T, old string, drills bool) {
+	old, drills := releasedProgram(t), true
 	s := newServers(t, 3, "--shards", "4")
 	s.startRelease(old, holdUpgrades)
 	// A release that has the feature level of this build leaves nothing to hold or to finish.
 	sameLevel := s.featureLevel() == feature.Newest
 	permits := startPermits(s)
 	tanks := startTanks(s, old)
-	diaries := startOldDiaries(s, permits.level)
+	diaries := startOldDiaries(s)
 	underSteps := func(disturb func()) {
 		stop := diaries.busy.KeepStepping(t, diaries.c)
 		defer stop()
@@ -140,7 +117,8 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 	if got := decode[upgrade](t, s.spex("cluster", "upgrade", "-o", "json")); got.Finished != sameLevel {
 		t.Errorf("before anybody finishes the upgrade: %+v, want Finished %v", got, sameLevel)
 	}
-	drills = drills && !testing.Short()
+	checkBackupForARollback(s, old)
+	drills = !testing.Short()
 	restart(s.nodes[0], old)
 	if !sameLevel {
 		if r := s.startSpex("cluster", "upgrade", "--finish", "--addr", s.nodes[1].client).wait(); r.code == 0 || !strings.Contains(r.stderr, s.nodes[0].name) {
@@ -152,16 +130,12 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 	}
 	restart(s.nodes[0], binary)
 	c := s.dial()
-	if _, err := c.ApplyYAML(t.Context(), "wallet.yaml", []byte(walletSpec)); errors.Is(err, client.ErrFeatureLevel) != (permits.level < feature.Rules) {
-		t.Errorf("rules before the upgrade from level %d is finished: %v", permits.level, err)
-	}
 	underLoad(func() {
 		if got := decode[upgrade](t, s.spex("cluster", "upgrade", "--finish", "-o", "json")); !got.Finished || got.Changed == sameLevel {
-			t.Errorf("finished from level %d: %+v", permits.level, got)
+			t.Errorf("the finished upgrade: %+v", got)
 		}
 	})
-	diaries.checkUpgraded(s.nodes[2])
-	tanks.upgradeIngest()
+	tanks.upgradeIngest(func() {})
 	permits.checkStored()
 	permits.checkUpgraded()
 	applyText(t, s, walletSpec)
@@ -169,7 +143,7 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 	for range 12 {
 		wallets.fill(c)
 	}
-	splitUnder(s, old, permits.level, underSteps)
+	splitUnder(s, old, underSteps)
 	permits.checkStored()
 	s.awaitAgreement(time.Minute)
 	// A node that reads the entries of both levels again arrives at the same state.
@@ -183,4 +157,13 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 	if halts := s.halts(); halts > 0 { // the upgrade of a node may end its halt unnoticed
 		t.Errorf("replicas have halted %d times", halts)
 	}
+}
+
+// checkBackupForARollback: until the upgrade is finished, the last release can still verify what new servers send.
+func checkBackupForARollback(s *servers, old string) {
+	s.commands = old
+	target := s.t.TempDir()
+	s.spex("backup", "create", target)
+	s.spex("backup", "verify", target)
+	s.commands = ""
 }
