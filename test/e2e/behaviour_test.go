@@ -5,7 +5,6 @@ package e2e
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -20,7 +19,7 @@ func TestReleasedBehaviour(t *testing.T) {
 	release := releasedProgram(t)
 	t.Parallel()
 	scripts, _ := filepath.Glob(behaviourDir + "/scripts/*.txt") // the pattern is valid
-	announced := announcedDifferences(t, release)
+	announced := announcedDifferences(t)
 
 	// The scripts mostly wait, so all run at once.
 	outcomes := make([]*scriptOutcome, len(scripts))
@@ -92,26 +91,18 @@ func compareScript(t *testing.T, script, release string) *scriptOutcome {
 	return outcome
 }
 
-// announcedDifferences reads differences.txt, and checks that the upgrade notes since the release have the words that it quotes.
-func announcedDifferences(t *testing.T, release string) (differences []string) {
-	page, err := os.ReadFile("../../docs/upgrading.md")
+// announcedDifferences reads differences.txt, and checks that the newest version in the changelog has the words that it quotes.
+func announcedDifferences(t *testing.T) (differences []string) {
+	changelog, err := os.ReadFile("../../CHANGELOG.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	commit := strings.TrimPrefix(filepath.Base(release), "spex-")
-	row := regexp.MustCompile(`\| (v\S+) \| .` + regexp.QuoteMeta(commit)).FindStringSubmatch(string(page))
-	if row == nil {
-		t.Fatalf("the table of docs/upgrading.md lacks the release %s", commit)
-	}
-	corrections, rest, found := strings.Cut(string(page), "\n## From "+row[1]+" or earlier\n")
-	if !found {
-		t.Fatalf("docs/upgrading.md has no steps for an upgrade from %s", row[1])
-	}
-	steps, _, _ := strings.Cut(rest, "\n## ")
-	notes := strings.Join(strings.Fields(corrections+steps), " ")
+	_, versions, _ := strings.Cut(string(changelog), "\n## ")
+	newest, _, _ := strings.Cut(versions, "\n## ")
+	notes := strings.Join(strings.Fields(newest), " ")
 	for _, entry := range readParagraphs(t, behaviourDir+"/differences.txt") {
 		if !strings.Contains(notes, entry.head) {
-			t.Errorf("differences.txt quotes words that the upgrade notes since the release lack: %s", entry.head)
+			t.Errorf("differences.txt quotes words that the newest version in CHANGELOG.md lacks: %s", entry.head)
 		}
 		if len(entry.lines) == 0 {
 			t.Errorf("differences.txt names no difference for: %s", entry.head)
