@@ -4,10 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/accounts"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/wire/callctx"
@@ -29,27 +26,15 @@ func (n *Node) CountDropped(ctx context.Context, dropped *spexv1.DroppedSteps) e
 
 // MarkMissing marks the instances of steps that no shard will see.
 func (n *Node) MarkMissing(ctx context.Context, marks []*statev1.RefuseStep) {
-	if n.catalog.machine.Cluster().FeatureLevel >= feature.MissingSteps {
-		n.missingSteps.Store(ctx, marks)
-	}
+	n.missingSteps.Store(ctx, marks)
 }
 
 // ConfirmMissing is MarkMissing for a caller that sends the marks again after an error.
 func (n *Node) ConfirmMissing(ctx context.Context, marks []*statev1.RefuseStep) error {
-	if n.catalog.machine.Cluster().FeatureLevel < feature.MissingSteps {
-		return nil
-	}
 	return n.missingSteps.Confirm(ctx, marks)
 }
 
 func (n *Node) storeMark(ctx context.Context, mark *statev1.RefuseStep) error {
-	switch level := n.catalog.machine.Cluster().FeatureLevel; {
-	case level < feature.OneStep: // each mark stands for any number of steps there
-		mark = &statev1.RefuseStep{Step: mark.Step, Reason: mark.Reason, Missing: mark.Missing}
-	case level < feature.UnknownTimes:
-		mark = proto.CloneOf(mark)
-		mark.TimeUnknown = false
-	}
 	req := &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_MissingStep{MissingStep: mark}}
 	_, err := n.router.OnInstance(ctx, machine.KeyOf(mark.GetStep().GetKey()), false, req)
 	return err

@@ -2,21 +2,16 @@ package cluster
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/cluster/internal/route"
-	"github.com/spexio/spex/fsm/catalog"
-	"github.com/spexio/spex/internal/auth"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/shardparts"
 	"github.com/spexio/spex/internal/node/states"
 	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard"
 	"github.com/spexio/spex/shard/store"
@@ -103,9 +98,6 @@ func (n *Node) PeerReadState(ctx context.Context, req *peerv1.ReadStateRequest, 
 
 // RecordBackup records a complete backup in the catalog. A time from a clock that is ahead would hide that later backups fail.
 func (n *Node) RecordBackup(ctx context.Context, req *spexv1.RecordBackupRequest) (*spexv1.RecordBackupResponse, error) {
-	if n.catalog.machine.Cluster().FeatureLevel < feature.Restore {
-		return &spexv1.RecordBackupResponse{}, nil
-	}
 	began := min(req.GetBeganAt().AsTime().UnixNano(), n.clock.Now().UnixNano())
 	b := &statev1.Backup{TimeUnixNano: began, Instances: req.GetInstances(), Bytes: req.GetBytes()}
 	res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_RecordBackup{RecordBackup: b}})
@@ -121,14 +113,6 @@ func (n *Node) LastBackup() (at time.Time) {
 		at = time.Unix(0, b.GetTimeUnixNano())
 	}
 	return at
-}
-
-// checkBackupRole refuses the role backup while nodes of an earlier release may be there: they would halt at it.
-func checkBackupRole(c catalog.Cluster, grants []*typesv1.Grant) error {
-	if c.FeatureLevel < feature.BackupRole && slices.ContainsFunc(grants, func(g *typesv1.Grant) bool { return g.GetRole() == auth.Backup }) {
-		return feature.Refusal("the role backup needs", feature.BackupRole, c.FeatureLevel, "finish the upgrade first, or grant operator")
-	}
-	return nil
 }
 
 // AwaitsRestore reports whether the node refuses programs because of NodeConfig.AwaitRestore. It is false while the node

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/node/diskstate"
@@ -123,13 +122,8 @@ func (set *replicaSet) expectedParts(req *spexv1.ListDeviationsRequest) int {
 
 // MarkDeviations sets the state of deviations.
 func (n *Node) MarkDeviations(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error) {
-	if err := n.catalog.needLevel(ctx, feature.Triage, "the state of a deviation"); err != nil {
+	if err := n.catalog.refresh(ctx); err != nil {
 		return nil, err
-	}
-	if req.GetAssign() || req.GetRelease() != "" {
-		if err := n.catalog.needLevel(ctx, feature.Impact, "an assignment, or the release of a fix,"); err != nil {
-			return nil, err
-		}
 	}
 	return n.deviationService().Mark(ctx, req)
 }

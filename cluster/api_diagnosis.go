@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/spexio/spex/cluster/internal/route"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/node/models"
@@ -14,26 +13,12 @@ import (
 
 // Diagnose counts the instances of a deviation, and says what they have in common.
 func (n *Node) Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error) {
-	if err := n.catalog.needImpact(ctx); err != nil {
-		return nil, err
-	}
 	return n.deviationService().Diagnose(ctx, req)
 }
 
 // ListAffected returns a page of the instances of a deviation.
 func (n *Node) ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest) (*spexv1.ListAffectedResponse, error) {
-	if err := n.catalog.needImpact(ctx); err != nil {
-		return nil, err
-	}
 	return n.deviationService().ListAffected(ctx, req)
-}
-
-// needImpact asks the leader of the catalog only if this node knows a lower level, so that a diagnosis works without that leader.
-func (c *catalogReplica) needImpact(ctx context.Context) error {
-	if c.machine.Cluster().FeatureLevel >= feature.Impact {
-		return nil
-	}
-	return c.needLevel(ctx, feature.Impact, "the list of a deviation's instances")
 }
 
 // probeShards implements deviations.Service.Probe.

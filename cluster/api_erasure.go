@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/cluster/internal/route"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/panics"
@@ -36,7 +35,7 @@ func (n *Node) EraseInstances(ctx context.Context, req *spexv1.EraseInstancesReq
 		return resp, err
 	}
 	// No earlier page will do: an instance may end before the search comes to it.
-	resp.ErasesEnded = req.GetWhere() != "" && resp.GetNextPageToken() == "" && n.catalog.machine.Cluster().FeatureLevel >= feature.EraseEnded
+	resp.ErasesEnded = req.GetWhere() != "" && resp.GetNextPageToken() == ""
 	erasure := &statev1.Erasure{Namespace: req.GetNamespace(), Instances: instances, Ended: resp.ErasesEnded}
 	res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_Erase{Erase: erasure}})
 	if err != nil {
@@ -56,7 +55,7 @@ func (n *Node) mayErase(ctx context.Context, namespace string) error {
 		return refusal.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED,
 			"an erasure needs the grant owner:%s for the whole namespace, and the caller owns only some specifications. An admin gives grants with `spex token create`", namespace)
 	}
-	return n.catalog.needLevel(ctx, feature.Erasure, "an erasure")
+	return n.catalog.refresh(ctx)
 }
 
 // findByID selects all identifiers of a request. It reads them only to tell the caller which have no instance.

@@ -16,9 +16,6 @@ import (
 
 // InitInstance begins an instance.
 func (n *Node) InitInstance(ctx context.Context, req *spexv1.InitInstanceRequest) (*spexv1.StepResponse, error) {
-	if err := api.CheckClock(n.catalog.machine.Cluster(), req); err != nil {
-		return nil, err
-	}
 	return n.beginInstance(ctx, req, func(version uint64, refused string) *peerv1.ForwardRequest {
 		init := proto.CloneOf(req) // an abandoned attempt may still be reading req
 		init.SpecVersion = version

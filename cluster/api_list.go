@@ -22,7 +22,7 @@ const listShare = 3
 // ListInstances goes through the shards in order until the page is full, or it has done enough for one call. It lists
 // a shard that does not answer among the failures, and continues with the next one.
 func (n *Node) ListInstances(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
-	if err := n.catalog.checkWhere(ctx, &n.queries, req.GetWhere()); err != nil {
+	if err := n.checkWhere(req.GetWhere()); err != nil {
 		return nil, err
 	}
 	if req.GetOrder() != spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED {

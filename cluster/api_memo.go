@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -52,9 +51,6 @@ func (n *Node) ListMemos(ctx context.Context, req *spexv1.ListMemosRequest) (*sp
 
 // memos reads those of a source linearizably.
 func (c *catalogReplica) memos(ctx context.Context, namespace, source string) ([]*statev1.SourceMemo, error) {
-	if err := c.needLevel(ctx, feature.Memos, "a memo"); err != nil {
-		return nil, err
-	}
 	if err := c.refresh(ctx); err != nil {
 		return nil, err
 	}

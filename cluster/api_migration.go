@@ -6,7 +6,6 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/migration"
 	"github.com/spexio/spex/internal/wire/callctx"
@@ -24,21 +23,9 @@ func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstance
 	if err != nil {
 		return nil, err
 	}
-	if req.GetWhere() != "" {
-		if err := n.catalog.checkWhere(ctx, &n.queries, req.GetWhere()); err != nil {
-			return nil, err
-		}
-		if err := n.catalog.needLevel(ctx, feature.MigrateWhere, "a migration by an expression"); err != nil {
-			return nil, err
-		}
+	if err := n.checkWhere(req.GetWhere()); err != nil {
+		return nil, err
 	}
-	if len(req.GetSupersededVersions()) > 0 {
-		if err := n.catalog.needLevel(ctx, feature.Heirs, "a migration of superseded versions"); err != nil {
-			return nil, err
-		}
-	}
-	// A node of an earlier release calls an instance finished even if its retention differs.
-	doubt := n.catalog.machine.Cluster().FeatureLevel < feature.MigrateFinished && migration.RetentionDiffers(n.catalog.machine, to)
 	if req.GetPageToken() == "" {
 		if _, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_BeginMigration{BeginMigration: to.Proto()}}); err != nil {
 			return nil, err
@@ -52,11 +39,6 @@ func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstance
 	}
 	resp.NextPageToken, resp.Failures, err = n.walkShards(ctx, req.GetPageToken(), request, func(got *peerv1.ForwardResponse) (string, bool) {
 		if page := got.GetMigrate(); page != nil {
-			for _, s := range page.GetStayed() {
-				if doubt && s.GetReason() == migration.Finished {
-					s.Reason = migration.FeatureLevel
-				}
-			}
 			protocol.AddMigration(resp, page)
 		}
 		return got.GetMigrate().GetNextPageToken(), false
@@ -83,7 +65,7 @@ func (n *Node) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutReque
 
 // migrationTarget returns the newest version by a linearizable read, if instances can move there.
 func (c *catalogReplica) migrationTarget(ctx context.Context, req *spexv1.MigrateInstancesRequest) (machine.SpecKey, error) {
-	if err := c.needLevel(ctx, feature.Rules, "a migration"); err != nil {
+	if err := c.refresh(ctx); err != nil {
 		return machine.SpecKey{}, err
 	}
 	return migration.Target(c.machine, req)

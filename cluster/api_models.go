@@ -23,9 +23,6 @@ func (n *Node) gatherModels(ctx context.Context, ask *peerv1.ReadModelsRequest) 
 	if err := n.catalog.refresh(ctx); err != nil {
 		return nil, nil, err
 	}
-	if !api.Introduces(n.catalog.machine.Cluster()) {
-		return nil, nil, nil // the cluster may have nodes of an earlier release, which do not know this request
-	}
 	short, cancel := answerContext(ctx)
 	defer cancel()
 	short, cancel = context.WithTimeout(short, modelPatience)

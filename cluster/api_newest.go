@@ -8,7 +8,6 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/wire/callctx"
@@ -31,10 +30,8 @@ func (n *Node) listNewest(ctx context.Context, req *spexv1.ListInstancesRequest)
 		return nil, err
 	}
 	m := &timeMerge{order: req.GetOrder(), size: int(req.GetPageSize()), at: at, page: &spexv1.ListInstancesResponse{}}
-	// The hash gives each shard about the same part of a page. A node of an earlier release cannot go on, so it is asked for all.
-	if m.each = m.size; cluster.FeatureLevel >= feature.Disk {
-		m.each = min(m.size, 2*m.size/int(cluster.Shards)+20)
-	}
+	// The hash gives each shard about the same part of a page.
+	m.each = min(m.size, 2*m.size/int(cluster.Shards)+20)
 	paced, cancel := answerContext(ctx)
 	defer cancel()
 	for {

@@ -4,15 +4,14 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// LeadsCatalog reports whether this node leads the catalog, and may keep notes there.
+// LeadsCatalog reports whether this node leads the catalog.
 func (n *Node) LeadsCatalog() bool {
 	_, leading := n.catalog.group.Leading()
-	return leading && n.catalog.machine.Cluster().FeatureLevel >= feature.Notes
+	return leading
 }
 
 // Now returns the time of the cluster, also while the clock of this node is off.

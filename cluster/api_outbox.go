@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/refusal"
@@ -55,7 +54,7 @@ func hasDelivered(req *spexv1.SetWatermarkRequest, spec string, marks []*statev1
 
 // MarkLostCommits has each shard mark a page of its instances. The next page begins where the shortest one has ended.
 func (n *Node) MarkLostCommits(ctx context.Context, req *spexv1.MarkLostCommitsRequest) (*spexv1.MarkLostCommitsResponse, error) {
-	if err := n.catalog.needLevel(ctx, feature.LostCommits, "a lost commit"); err != nil {
+	if err := n.catalog.refresh(ctx); err != nil {
 		return nil, err
 	}
 	request := func() *peerv1.ForwardRequest {

@@ -30,7 +30,6 @@ func (n *Node) GetShards(ctx context.Context, _ *spexv1.GetShardsRequest) (*spex
 // SetShards sets how many shards the cluster should have. It does not wait for the splits. It refuses if a node is not
 // fit for them.
 func (n *Node) SetShards(ctx context.Context, req *spexv1.SetShardsRequest) (*spexv1.SetShardsResponse, error) {
-	// The catalog checks again. But a node of an earlier release would halt at the command.
 	if err := n.catalog.refresh(ctx); err != nil {
 		return nil, err
 	}

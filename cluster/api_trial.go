@@ -2,14 +2,10 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/catalog"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
-	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/protocol"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -20,13 +16,10 @@ import (
 // TrySpecification goes through the shards in order, and has their histories judged by s, the compiled document of the request. It
 // returns when it has finished all shards, or has done enough for one call. It changes nothing.
 func (n *Node) TrySpecification(ctx context.Context, req *spexv1.TrySpecificationRequest, s *typesv1.Specification) (*spexv1.TrySpecificationResponse, error) {
-	err := n.catalog.needLevel(ctx, feature.Rules, "a dry run")
-	for _, r := range s.GetRules() { // a node of an earlier release would find such a rule invalid
-		if level := rules.Level(r); level >= feature.Arithmetic && err == nil {
-			err = n.catalog.needLevel(ctx, level, fmt.Sprintf("a dry run with the rule %q", r.GetName()))
-		}
+	if err := n.catalog.refresh(ctx); err != nil {
+		return nil, err
 	}
-	if err != nil {
+	if err := api.CheckFeatures(n.catalog.machine.Cluster(), s); err != nil {
 		return nil, err
 	}
 	current, ok := n.catalog.machine.Spec(req.GetNamespace(), s.GetName(), 0)
@@ -38,6 +31,7 @@ func (n *Node) TrySpecification(ctx context.Context, req *spexv1.TrySpecificatio
 		page := &peerv1.TrialRequest{Namespace: req.GetNamespace(), Specification: s, After: after, Limit: req.GetPageSize() - uint32(resp.Instances)}
 		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Trial{Trial: page}}
 	}
+	var err error
 	resp.NextPageToken, resp.Failures, err = n.walkShards(ctx, req.GetPageToken(), request, func(got *peerv1.ForwardResponse) (string, bool) {
 		if page := got.GetTrial(); page != nil {
 			protocol.AddTrial(resp, page)
@@ -69,7 +63,7 @@ func (r *replica) serveTrial(ctx context.Context, req *peerv1.TrialRequest) (*sp
 	defer cancel()
 	late, cancel := callctx.WithShare(ctx, 1, 2)
 	defer cancel()
-	trial.Judge, trial.Stop = trialJudge(catalog.Cluster()), func() bool { return late.Err() != nil }
+	trial.Judge, trial.Stop = trialJudge(), func() bool { return late.Err() != nil }
 	resp := &spexv1.TrySpecificationResponse{ModelMode: trial.Mode}
 	resp.NextPageToken, err = trial.Run(r.machine, req.GetAfter(), int(req.GetLimit()), r.node.clock.Now(), func(t fsm.Tried) bool {
 		protocol.AddTrial(resp, triedPage(t))
@@ -79,13 +73,13 @@ func (r *replica) serveTrial(ctx context.Context, req *peerv1.TrialRequest) (*sp
 }
 
 // trialJudge returns the judge of one trial. It leaves out the pending deviations, which change no verdict.
-func trialJudge(cluster catalog.Cluster) func(*fsm.Shard, fsm.Case) (*typesv1.Judgement, error) {
+func trialJudge() func(*fsm.Shard, fsm.Case) (*typesv1.Judgement, error) {
 	cache := model.NewCache[int, int](model.CacheLimits{})
 	return func(s *fsm.Shard, c fsm.Case) (*typesv1.Judgement, error) {
 		j, err := cache.Judge(0, 0, c.Transition, func() (model.Versions, error) {
 			return api.Evidence(s, fsm.Case{Spec: c.Spec, ModelVersion: c.ModelVersion})
 		})
-		return api.RecordVerdict(cluster, c, j).GetRecordVerdict().GetJudgement(), err
+		return api.RecordVerdict(c, j).GetRecordVerdict().GetJudgement(), err
 	}
 }
 

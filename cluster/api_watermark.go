@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/accounts"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/settle"
@@ -21,19 +20,18 @@ import (
 
 // SetWatermark says how far a source has read. It leaves alone the specifications that the caller has no role for.
 func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
-	// needLevel also refreshes the catalog. An old one would say that the source has no watermark, and a release would leave it in place.
-	if err := n.catalog.needLevel(ctx, feature.EventTime, "a watermark"); err != nil {
+	// An old catalog would say that the source has no watermark, and a release would leave it in place.
+	if err := n.catalog.refresh(ctx); err != nil {
 		return nil, err
 	}
 	namespace, limits := req.GetNamespace(), callctx.LimitsFrom(ctx)
 	cmd, resp := &statev1.SetWatermarks{}, &spexv1.SetWatermarkResponse{}
-	keepsAccounts, skipped := n.catalog.writeLevel() >= feature.Accounts, req.GetSkipped()
-	if keepsAccounts && req.GetRecords() != nil {
+	skipped := req.GetSkipped()
+	if req.GetRecords() != nil {
 		skipped = 0
 	}
 	specs := req.GetSpecs()
-	mayCoverAll := len(limits.In(namespace)) == 0 && n.catalog.writeLevel() >= feature.Outbox
-	allSpecs := req.GetAllSpecs() && mayCoverAll
+	allSpecs := req.GetAllSpecs() && len(limits.In(namespace)) == 0
 	if allSpecs {
 		specs = nil
 		for _, v := range n.catalog.machine.Specs(namespace) {
@@ -41,7 +39,7 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 		}
 	}
 	var progress *typesv1.OutboxProgress
-	if n.catalog.writeLevel() >= feature.OutboxesWait && strings.HasPrefix(req.GetSource(), settle.OutboxPrefix) {
+	if strings.HasPrefix(req.GetSource(), settle.OutboxPrefix) {
 		progress, resp.Time = req.GetProgress(), timestamppb.New(n.clock.Now())
 		addProgress(resp, n.catalog.machine.Watermarks(namespace, ""), req.GetSource(), specs)
 	}
@@ -49,10 +47,7 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 		if !limits.Allow(namespace, name) {
 			return nil, refusal.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "a watermark for the specification %q needs the role writer for it", name)
 		}
-		var delivered *bool
-		if n.catalog.writeLevel() >= feature.DeliveredSpecs {
-			delivered = hasDelivered(req, name, n.catalog.machine.Watermarks(namespace, name))
-		}
+		delivered := hasDelivered(req, name, n.catalog.machine.Watermarks(namespace, name))
 		cmd.Set = append(cmd.Set, &statev1.Watermark{
 			Namespace: namespace, Spec: name, Source: req.GetSource(), Until: api.UnixNanos(req.GetReadUntil()), CatchingUp: req.GetReadUntil() == nil,
 			Skipped: skipped, Gaps: req.GetGaps(), SkippedRun: req.GetRun(), GapRun: req.GetRun(), WaitsFor: req.GetWaitsFor(), GapReason: req.GetGapReason(),
@@ -73,7 +68,7 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 	if req.GetDryRun() {
 		return resp, nil
 	}
-	if keepsAccounts && len(cmd.Set) == 0 {
+	if len(cmd.Set) == 0 {
 		counts, err := accounts.OfEndedSource(ctx, n.catalog.machine, req)
 		if err != nil {
 			return nil, err
@@ -85,10 +80,9 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 	if len(cmd.Set)+len(cmd.Remove) == 0 {
 		return resp, nil
 	}
-	if keepsAccounts { // first, so that no list has the new watermark without what the source has lost before it
-		if err := n.storeCounts(ctx, accounts.OfSource(n.catalog.machine, req, cmd)); err != nil {
-			return nil, err
-		}
+	// The counts go first, so that no list has the new watermark without what the source has lost before it.
+	if err := n.storeCounts(ctx, accounts.OfSource(n.catalog.machine, req, cmd)); err != nil {
+		return nil, err
 	}
 	res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_SetWatermarks{SetWatermarks: cmd}})
 	if err != nil {

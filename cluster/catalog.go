@@ -10,7 +10,6 @@ import (
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/wire/callctx"
@@ -83,9 +82,7 @@ func (c *catalogReplica) propose(ctx context.Context, cmd *statev1.Command) (*ca
 func (c *catalogReplica) send(ctx context.Context, cmd *statev1.Command) (*peerv1.ProposeResponse, error) {
 	if cmd.Principal == "" {
 		cmd.Principal = callctx.Principal(ctx)
-		if c.machine.Cluster().FeatureLevel >= feature.Callers {
-			cmd.Address = callctx.Address(ctx)
-		}
+		cmd.Address = callctx.Address(ctx)
 	}
 	var resp *peerv1.ProposeResponse
 	err := c.node.router.ToLeader(ctx, store.CatalogGroup, route.Writes, func(ctx context.Context, target string) (err error) {

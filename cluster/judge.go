@@ -45,7 +45,7 @@ func (r *replica) judgeAll(ctx context.Context) error {
 		after = cases[len(cases)-1].Ref
 		var cmds []*statev1.Command
 		for _, c := range cases {
-			cmd, err := r.node.judge.Judge(r.node.catalog.machine.Cluster(), r.id, r.machine, c, r.judgeWake)
+			cmd, err := r.node.judge.Judge(r.id, r.machine, c, r.judgeWake)
 			if err != nil {
 				r.log.Error("could not judge a step; the node will try again", "spec", c.Spec.Name, "instance", c.Ref.ID, "seq", c.Ref.Seq, "error", err)
 			}

@@ -21,7 +21,7 @@ import (
 type NodeConfig struct {
 	// Self is this node as the catalog will list it: id, name and addresses.
 	Self *statev1.Node
-	// Zone is the zone of this node, or "". The catalog lists it from feature.Zones on.
+	// Zone is the zone of this node, or "".
 	Zone string
 	// Version is the release of this build.
 	Version string

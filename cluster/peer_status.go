@@ -13,7 +13,6 @@ import (
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/filesys"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/shard/store"
@@ -39,11 +38,6 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 	resp.Alarms = append(resp.Alarms, storageAlarms(n.replicas.openMachines(), filesys.OpenFiles())...)
 	resp.Alarms = append(resp.Alarms, n.reclaimer.alarms()...)
 	resp.Alarms = append(resp.Alarms, n.links.Alarms()...)
-	if n.catalog.machine.Cluster().FeatureLevel < feature.Stalls {
-		if alarm := n.Stalled(); alarm != "" {
-			resp.Alarms = append(resp.Alarms, alarm)
-		}
-	}
 	if asked(store.CatalogGroup) {
 		_, leading := n.catalog.group.Leading()
 		if alarm := n.replicas.stuckSplit(); alarm != "" && (leading || n.catalog.group.Status().Leader == "") {

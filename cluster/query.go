@@ -35,26 +35,19 @@ func refusesFilter(err error) bool {
 	return reason == typesv1.Reason_REASON_INVALID_ARGUMENT || reason == typesv1.Reason_REASON_LIMIT_EXCEEDED
 }
 
-// checkWhere refuses an expression that has a mistake, or that some nodes may not know. Without it, a deletion would fail halfway, at the
-// first shard on such a node.
-func (c *catalogReplica) checkWhere(ctx context.Context, queries *query.Cache, where string) error {
+// checkWhere refuses an expression that has a mistake, before any shard is asked.
+func (n *Node) checkWhere(where string) error {
 	if where == "" {
 		return nil
 	}
-	e, err := queries.Compile(where)
-	if err != nil {
-		return query.Refusal(err)
-	}
-	if level, name := e.Level(); level > c.machine.Cluster().FeatureLevel {
-		return c.needLevel(ctx, level, "where: "+name)
-	}
-	return nil
+	_, err := n.queries.Compile(where)
+	return query.Refusal(err)
 }
 
 // DeleteMatching goes through the shards in order. It returns when it has finished all of
 // them, or when it has done enough for one call.
 func (n *Node) DeleteMatching(ctx context.Context, req *spexv1.DeleteMatchingRequest) (*spexv1.DeleteMatchingResponse, error) {
-	if err := n.catalog.checkWhere(ctx, &n.queries, req.GetWhere()); err != nil {
+	if err := n.checkWhere(req.GetWhere()); err != nil {
 		return nil, err
 	}
 	w, err := n.router.BeginWalk(ctx, req.GetPageToken())

@@ -5,7 +5,6 @@ import (
 	"strconv"
 
 	"github.com/spexio/spex/fsm/catalog"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/batch"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/shard"
@@ -29,7 +28,7 @@ func lastRecovery(c *catalog.Catalog) int64 {
 // announceRecovery tells the catalog that this replica was recovered, unless it knows of that or of a later recovery.
 func (r *replica) announceRecovery(ctx context.Context) error {
 	catalog := r.node.catalog.machine
-	if r.recovered <= lastRecovery(catalog) || catalog.Cluster().FeatureLevel < feature.Notes {
+	if r.recovered <= lastRecovery(catalog) {
 		return nil
 	}
 	note := &statev1.Note{Name: recoveredNote, Value: strconv.AppendInt(nil, r.recovered, 10), Erasure: catalog.Erased().Number}

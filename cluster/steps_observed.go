@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/internal/wire/refusal"
@@ -107,11 +106,11 @@ func (r *replica) prepareVersion(ctx context.Context, key machine.SpecKey) error
 }
 
 // complete adds what the leader knows to the command of a step that names its specification.
-func (r *replica) complete(o *statev1.Observation, req *spexv1.TransitionRequest, level uint32, chosen chosenVersions) {
+func (r *replica) complete(o *statev1.Observation, req *spexv1.TransitionRequest, chosen chosenVersions) {
 	wanted := versionWantedBy(req)
 	v := chosen[wanted]
 	unsure := v.mayLackSource && mayAwaitSource(req)
-	o.SourceBehind = level >= feature.AwaitSources && (unsure || otherSourceIsBehind(req, v.watermarks))
+	o.SourceBehind = unsure || otherSourceIsBehind(req, v.watermarks)
 	if o.Refused = v.refused; wanted.begins {
 		o.SpecVersion, o.NoMemory = v.version, r.group.NoMemory()
 	}

@@ -76,14 +76,3 @@ func (n *Node) FinishUpgrade(ctx context.Context, _ *spexv1.FinishUpgradeRequest
 	n.awaitSpread(ctx, res.Index)
 	return &spexv1.FinishUpgradeResponse{FeatureLevel: uint32(res.Version), Changed: res.Changed}, nil
 }
-
-// needLevel reads the catalog linearizably, and refuses a call that some nodes may not know.
-func (c *catalogReplica) needLevel(ctx context.Context, need uint32, call string) error {
-	if err := c.refresh(ctx); err != nil {
-		return err
-	}
-	if level := c.machine.Cluster().FeatureLevel; level < need {
-		return feature.Refusal(call+" needs", need, level, feature.UpgradeAll)
-	}
-	return nil
-}

@@ -5,25 +5,21 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/placer"
 	"github.com/spexio/spex/cluster/internal/plan"
-	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// listing returns this node as the catalog should list it. It has no zone until the cluster knows zones: an entry with
-// one would halt the catalog on a node of an earlier release.
+// listing returns this node as the catalog should list it.
 func (n *Node) listing() *statev1.Node {
 	node := proto.CloneOf(n.cfg.Self)
-	if n.catalog.machine.Cluster().FeatureLevel >= feature.Zones {
-		node.Zone = n.cfg.Zone
-	}
+	node.Zone = n.cfg.Zone
 	return node
 }
 
 // zoneUnlisted reports whether the catalog should have another zone for this node.
 func (n *Node) zoneUnlisted() bool {
 	listed, known := n.catalog.machine.Node(n.cfg.Self.GetId())
-	return known && listed.GetZone() != n.listing().GetZone()
+	return known && listed.GetZone() != n.cfg.Zone
 }
 
 // assess adds to a status what the planner finds in it: the zones that the cluster cannot lose, and whether it needs

@@ -544,7 +544,7 @@ func (l *life) drawStep(key machine.Key) *spexv1.TransitionRequest {
 // stepCommand returns the command of a step, which a node must be able to accept.
 func (l *life) stepCommand(r *spexv1.TransitionRequest) *statev1.Command {
 	l.must(api.CheckTransition(r, nil))
-	l.must(api.CheckStep(l.catalog.Cluster(), r))
+	l.must(api.CheckStep(r))
 	cmd := api.StepCommand(r, nil)
 	if o := cmd.GetStep().GetObservation(); protocol.MayBegin(r) {
 		o.SpecVersion, o.Refused = l.versionFor(workflow{r.Namespace, r.Spec}, machine.Key{Namespace: r.Namespace, ID: r.Id})
@@ -935,7 +935,7 @@ func (l *life) judge(g *group) {
 	for _, c := range g.leader().Cases(machine.StepRef{}, pick(l, 2, 20)) {
 		j, err := newJudgeCache().Judge(api.ModelKey{}, 0, c.Transition, func() (model.Versions, error) { return api.Evidence(g.leader(), c) })
 		l.must(err)
-		cmds = append(cmds, api.RecordVerdict(l.catalog.Cluster(), c, j))
+		cmds = append(cmds, api.RecordVerdict(c, j))
 	}
 	if len(cmds) > 0 {
 		l.overtake()

@@ -66,7 +66,7 @@ func (e *engine) judgeSoon(ref machine.StepRef) {
 		j, err := e.compute(c)
 		<-turn
 		if err == nil {
-			_, err = e.write(context.Background(), api.RecordVerdict(e.catalog.Cluster(), c, j))
+			_, err = e.write(context.Background(), api.RecordVerdict(c, j))
 		}
 		e.mu.Lock()
 		delete(e.judging, ref)

@@ -3,8 +3,6 @@ package query
 import (
 	"testing"
 	"time"
-
-	"github.com/spexio/spex/internal/feature"
 )
 
 func TestDurationsTakeDays(t *testing.T) {
@@ -12,15 +10,14 @@ func TestDurationsTakeDays(t *testing.T) {
 	for _, c := range []struct {
 		source  string
 		matches bool
-		level   uint32
 		minAge  time.Duration
 	}{
-		{`age > duration("2d")`, true, feature.SelectByDays, 48 * time.Hour},
-		{`age > duration("2d1h")`, false, feature.SelectByDays, 49 * time.Hour},
-		{`event_age < duration("0.5d")`, true, feature.SelectByDays, 0},
-		{`age > duration(meta.term)`, true, 0, 0},
-		{`age > duration("48h")`, true, 0, 48 * time.Hour},
-		{`age > duration("0")`, true, 0, 0},
+		{`age > duration("2d")`, true, 48 * time.Hour},
+		{`age > duration("2d1h")`, false, 49 * time.Hour},
+		{`event_age < duration("0.5d")`, true, 0},
+		{`age > duration(meta.term)`, true, 0},
+		{`age > duration("48h")`, true, 48 * time.Hour},
+		{`age > duration("0")`, true, 0},
 	} {
 		e, err := Compile(c.source)
 		if err != nil {
@@ -29,8 +26,8 @@ func TestDurationsTakeDays(t *testing.T) {
 		if matches, _, err := e.Match(in); err != nil || matches != c.matches {
 			t.Errorf("%s: %t, %v", c.source, matches, err)
 		}
-		if level, _ := e.Level(); level != c.level || e.needs.minAge != c.minAge {
-			t.Errorf("%s needs level %d, and an age of %v", c.source, level, e.needs.minAge)
+		if e.needs.minAge != c.minAge {
+			t.Errorf("%s needs an age of %v", c.source, e.needs.minAge)
 		}
 	}
 	if _, err := Compile(`age > duration("200000d")`); err == nil {

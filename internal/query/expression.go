@@ -15,7 +15,6 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/interpreter"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/celduration"
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
@@ -128,16 +127,6 @@ var variables = []variable{
 	{"terminal", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.Terminal) }},
 }
 
-// inDays stands in levels for a constant such as duration("2d").
-const inDays = "a duration in days"
-
-// levels has the feature level from which all nodes know a name. The other names are older.
-var levels = map[string]uint32{
-	"event_time": feature.SelectByEventTime, "event_age": feature.SelectByEventTime, "has_event_time": feature.SelectByEventTime,
-	"order_unknown": feature.Order, "impossible_time": feature.Accounts, "lacks_step": feature.MissingSteps,
-	"possible_deviations": feature.Possible, "state_unknown": feature.RolloutEnd, "lost_commit": feature.LostCommits, inDays: feature.SelectByDays,
-}
-
 func listOf(names []string) ref.Val { return types.NewStringList(types.DefaultTypeAdapter, names) }
 
 // Names lists the names that an expression can use.
@@ -157,8 +146,6 @@ type Expression struct {
 	tests   *[]sieve.Test // a pointer keeps the type comparable
 	// onlyTests is set if each part of the expression has one of tests.
 	onlyTests bool
-	// newest is the name with the highest feature level, if the expression has one of levels.
-	newest string
 }
 
 // environment is created once, since that takes milliseconds. It is immutable.
@@ -216,24 +203,8 @@ func Compile(source string) (*Expression, error) {
 	tree := native.Expr()
 	tests := metaTests(tree)
 	onlyTests := len(tests) == len(partsOf(tree))
-	return &Expression{source: source, program: program, needs: needsOf(tree), tests: &tests, onlyTests: onlyTests, newest: newestName(tree)}, nil
+	return &Expression{source: source, program: program, needs: needsOf(tree), tests: &tests, onlyTests: onlyTests}, nil
 }
-
-func newestName(tree celast.Expr) (name string) {
-	celast.PreOrderVisit(tree, celast.NewExprVisitor(func(e celast.Expr) {
-		used := e.AsIdent()
-		if celduration.Extended(converted(e, overloads.TypeConvertDuration)) {
-			used = inDays
-		}
-		if levels[used] > levels[name] {
-			name = used
-		}
-	}))
-	return name
-}
-
-// Level returns the feature level from which all nodes can evaluate the expression, and a name that needs it. The level is 0 if any will do.
-func (e *Expression) Level() (level uint32, name string) { return levels[e.newest], e.newest }
 
 // MetaTests is for Spex's own use. The expression is false for an instance that fails one of the tests. The caller must not change them.
 func (e *Expression) MetaTests() []sieve.Test { return *e.tests }

@@ -43,10 +43,6 @@ func (d decisions) SettleTime() time.Duration {
 	return d.s.Node().Decisions().Catalog.Settings().WithDefaults().SettleTime
 }
 
-func (d decisions) FeatureLevel() uint32 {
-	return d.s.Node().Decisions().Catalog.Cluster().FeatureLevel
-}
-
 func (d decisions) RuleTitle(key machine.SpecKey, rule string) string {
 	return d.s.Node().Decisions().RuleTitle(key, rule)
 }

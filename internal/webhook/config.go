@@ -146,7 +146,6 @@ type Decisions interface {
 // clusterDecisions are Decisions that also know what holds for the whole cluster.
 type clusterDecisions interface {
 	SettleTime() time.Duration
-	FeatureLevel() uint32
 }
 
 // settleTime returns the age from which a finding may have settled.

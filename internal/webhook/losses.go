@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/sys/panics"
@@ -49,15 +48,11 @@ type lossReader struct {
 // watchLosses sends the open lines about refused and dropped steps again and again, until ctx ends.
 func (s *Sender) watchLosses(ctx context.Context, c Cluster, to chan<- []digest.Loss) {
 	from, canAsk := c.(namespaceLister)
-	cluster, knowsLevel := s.cfg.Decisions.(clusterDecisions)
-	if !canAsk || !knowsLevel || !selects(s.cfg.Kinds, digest.NotChecked) {
+	if !canAsk || !selects(s.cfg.Kinds, digest.NotChecked) {
 		return
 	}
 	r := lossReader{Sender: s, from: from}
 	for signal.Sleep(ctx, r.pause()) == nil {
-		if cluster.FeatureLevel() < feature.NotifyUnchecked {
-			continue
-		}
 		losses := r.readAll(ctx)
 		select {
 		case to <- losses:

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/webhook/digest"
@@ -21,11 +20,9 @@ import (
 // dropping is a cluster whose clients drop a step between any two readings of its list.
 type dropping struct {
 	Cluster
-	level   uint32
 	dropped atomic.Uint64
 }
 
-func (d *dropping) FeatureLevel() uint32                         { return d.level }
 func (d *dropping) SettleTime() time.Duration                    { return settle.Quiet }
 func (d *dropping) DeletedSince(machine.SpecKey, time.Time) bool { return false }
 
@@ -67,10 +64,7 @@ func (d *dropping) digestOfAMinute(t *testing.T) *digest.Digest {
 
 func TestDroppedStepsInEveryFormat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if early := (&dropping{level: feature.NotifyUnchecked - 1}).digestOfAMinute(t).Waiting(); len(early) > 0 {
-			t.Errorf("a sender of an earlier release may get %v", early)
-		}
-		topics := (&dropping{level: feature.NotifyUnchecked}).digestOfAMinute(t).Waiting()
+		topics := (&dropping{}).digestOfAMinute(t).Waiting()
 		if len(topics) != 1 {
 			t.Fatalf("the topics are %v", topics)
 		}

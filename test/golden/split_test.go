@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/internal/server"
 )
 
-// The shards of an earlier release know nothing of slots. They split once that release can no longer take part, and respond as before.
+// The shards of an earlier release know nothing of slots. They split, and respond as before.
 func TestSplitsReleasedData(t *testing.T) {
 	for _, release := range []string{"9e71e54", "level-7"} {
 		t.Run(release, func(t *testing.T) {
@@ -54,12 +54,6 @@ func splitAfterUpgrade(t *testing.T, s *server.Server) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := c.SetShards(t.Context(), 4, false); !errors.Is(err, client.ErrFeatureLevel) {
-		t.Fatalf("before the upgrade is finished: %v", err)
-	}
-	if _, err := c.FinishUpgrade(t.Context()); err != nil {
-		t.Fatal(err)
-	}
 	if _, err := c.SetShards(t.Context(), 4, false); err != nil {
 		t.Fatal(err)
 	}

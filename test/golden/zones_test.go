@@ -1,7 +1,6 @@
 package golden
 
 import (
-	"errors"
 	"path/filepath"
 	"testing"
 	"time"
@@ -11,8 +10,8 @@ import (
 	"github.com/spexio/spex/internal/testkit/long"
 )
 
-// An earlier release cannot read a zone or auto_split, so the catalog gets them only when that release can no longer take part.
-func TestZonesNeedFinishedUpgrade(t *testing.T) {
+// A catalog from before zones takes a zone and auto_split.
+func TestZonesOnReleasedData(t *testing.T) {
 	long.Only(t)
 	t.Parallel()
 	dir := t.TempDir()
@@ -31,14 +30,8 @@ func TestZonesNeedFinishedUpgrade(t *testing.T) {
 		return status.GetNodes()[0].GetZone()
 	}
 	on := client.SettingsChange{AutoSplit: new(true)}
-	if _, err := c.ChangeSettings(t.Context(), on); !errors.Is(err, client.ErrFeatureLevel) || zone() != "" {
-		t.Fatalf("at level 5: %v, and the zone is %q", err, zone())
-	}
-	if _, err := c.FinishUpgrade(t.Context()); err != nil {
-		t.Fatal(err)
-	}
 	if resp, err := c.ChangeSettings(t.Context(), on); err != nil || !resp.GetSettings().GetAutoSplit() {
-		t.Errorf("after the upgrade: %v, %v", resp, err)
+		t.Errorf("auto_split: %v, %v", resp, err)
 	}
 	for deadline := time.Now().Add(time.Minute); zone() != "a"; time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {

@@ -54,8 +54,6 @@ func splitObstacle(state plan.State, g plan.Group, seen memory) (node, why strin
 		switch l := route.Laggard(lead, seen.facts.Of(r.Node, g.ID), r.Node); {
 		case !r.Reachable:
 			return r.Node, "is away: start it, or replace it if it is lost"
-		case seen.outdated[r.Node]:
-			return r.Node, "runs an earlier release: upgrade it"
 		case l != nil:
 			return r.Node, "is behind: " + l.GetWhy()
 		case r.Applied+splitLag < g.Commit:
@@ -104,16 +102,13 @@ func (m memory) checkFiles(node string, replicas int) error {
 }
 
 // checkSplitsFit refuses a number of shards if a node lacks the disk space for a split on the way there, or the open files for an even
-// share of the replicas. It also refuses while a node is outdated, which would not wait with a split once it leads the catalog.
+// share of the replicas.
 func checkSplitsFit(layout catalog.Layout, state plan.State, seen memory) error {
 	splits, _ := fsm.PlanSplits(layout.Slots, layout.Wanted)
 	if len(splits) == 0 {
 		return nil
 	}
 	for _, n := range state.Nodes {
-		if seen.outdated[n.ID] {
-			return refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "%s runs an earlier release, with which a split can lose a shard: upgrade it first. Nothing is changed", labelIn(state, n.ID))
-		}
 		share := int(layout.Wanted) * min(state.Settings.Replicas, len(state.Nodes)) / len(state.Nodes)
 		if err := seen.checkFiles(n.ID, share); err != nil {
 			return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "with %d shards, %s could not start again: %v. Nothing is changed", layout.Wanted, labelIn(state, n.ID), err)

@@ -19,31 +19,29 @@ func TestWhatASplitWaitsFor(t *testing.T) {
 		node                *plan.Node
 		group               *plan.Group
 		lead, own, neighbor *peerv1.GroupStatus
-		outdated            map[string]bool
 		files               map[string]filesys.Limit
 	}
 	for want, change := range map[string]func(facts){
-		"":                            func(facts) {},
-		"one is away":                 func(f facts) { f.group.Replicas[0] = plan.Replica{Node: "n1"} },
-		"one is 257 entries behind":   func(f facts) { f.group.Replicas[0].Applied-- },
-		"one is behind: it is stuck":  func(f facts) { f.lead.Laggards = []*peerv1.Laggard{{Node: "n1", Why: "it is stuck"}} },
-		"one runs an earlier release": func(f facts) { f.outdated["n1"] = true },
-		"one could not start again":   func(f facts) { f.files["n1"]-- },
-		"it has no leader":            func(f facts) { f.group.Leader = "" },
-		"are being moved":             func(f facts) { f.group.Busy = true },
-		"one has too little room":     func(f facts) { f.node.Short = true },
-		"one needs":                   func(f facts) { f.own.StateBytes++ },
-		"of disk space for it":        func(f facts) { f.neighbor.UnsweptBytes = 1 },
+		"":                           func(facts) {},
+		"one is away":                func(f facts) { f.group.Replicas[0] = plan.Replica{Node: "n1"} },
+		"one is 257 entries behind":  func(f facts) { f.group.Replicas[0].Applied-- },
+		"one is behind: it is stuck": func(f facts) { f.lead.Laggards = []*peerv1.Laggard{{Node: "n1", Why: "it is stuck"}} },
+		"one could not start again":  func(f facts) { f.files["n1"]-- },
+		"it has no leader":           func(f facts) { f.group.Leader = "" },
+		"are being moved":            func(f facts) { f.group.Busy = true },
+		"one has too little room":    func(f facts) { f.node.Short = true },
+		"one needs":                  func(f facts) { f.own.StateBytes++ },
+		"of disk space for it":       func(f facts) { f.neighbor.UnsweptBytes = 1 },
 	} {
 		state := plan.State{Nodes: []plan.Node{{ID: "n1", Name: "one"}}, Groups: []plan.Group{
 			{ID: 1, Leader: "n2", Commit: 1000, Placed: []string{"n1", "n2"}, Replicas: []plan.Replica{{Node: "n1", Reachable: true, Applied: 1000 - splitLag}}},
 			{ID: 2},
 		}}
-		f := facts{&state.Nodes[0], &state.Groups[0], &peerv1.GroupStatus{}, &peerv1.GroupStatus{StateBytes: size}, &peerv1.GroupStatus{StateBytes: size}, map[string]bool{}, map[string]filesys.Limit{"n1": 140}}
+		f := facts{&state.Nodes[0], &state.Groups[0], &peerv1.GroupStatus{}, &peerv1.GroupStatus{StateBytes: size}, &peerv1.GroupStatus{StateBytes: size}, map[string]filesys.Limit{"n1": 140}}
 		change(f)
 		seen := memory{
 			facts: route.Replicas{{Node: "n2", Group: 1}: f.lead, {Node: "n1", Group: 1}: f.own, {Node: "n1", Group: 2}: f.neighbor},
-			room:  map[string]uint64{"n1": splitBytes(size)}, outdated: f.outdated, files: f.files,
+			room:  map[string]uint64{"n1": splitBytes(size)}, files: f.files,
 		}
 		due, wait := nextSplit(catalog.Layout{Slots: []machine.Slots{{End: 10000}, {First: 10000, End: 16384}}, Wanted: 3}, state, seen)
 		if (due != nil) != (want == "") || (wait.Why == "") != (want == "") || !strings.Contains(wait.Why, want) {
@@ -55,7 +53,6 @@ func TestWhatASplitWaitsFor(t *testing.T) {
 func TestWhichNumbersOfShardsAreRefused(t *testing.T) {
 	state := plan.State{Settings: plan.Settings{Replicas: 2}, Nodes: []plan.Node{{ID: "n1", Name: "one"}, {ID: "n2"}, {ID: "n3"}, {ID: "n4"}}}
 	fiveReplicas := memory{files: map[string]filesys.Limit{"n1": 158}}
-	outdated := memory{outdated: map[string]bool{"n1": true}}
 	for _, c := range []struct {
 		seen   memory
 		shards uint32
@@ -63,8 +60,6 @@ func TestWhichNumbersOfShardsAreRefused(t *testing.T) {
 	}{
 		{fiveReplicas, 10, "<nil>"},
 		{fiveReplicas, 12, "one could not start again: the process may open 158 files, but its 6 shards need at least 164"},
-		{outdated, 1, "<nil>"},
-		{outdated, 2, "one runs an earlier release"},
 	} {
 		if err := checkSplitsFit(catalog.Layout{Slots: []machine.Slots{machine.AllSlots()}, Wanted: c.shards}, state, c.seen); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%d shards: %v, want %q", c.shards, err, c.want)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/plan"
 	"github.com/spexio/spex/cluster/internal/route"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/filesys"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -47,14 +46,12 @@ type memory struct {
 	room  map[string]uint64
 	// files has the limits of open files, as far as nodes have told them.
 	files map[string]filesys.Limit
-	// outdated has the nodes whose release can lose the child of a split.
-	outdated map[string]bool
 }
 
 func newMemory() memory {
 	return memory{
 		heard: map[string]time.Time{}, caught: map[route.ReplicaKey]time.Time{}, marks: map[uint32]groupMarks{}, short: map[string]bool{},
-		full: map[string]time.Time{}, room: map[string]uint64{}, files: map[string]filesys.Limit{}, outdated: map[string]bool{},
+		full: map[string]time.Time{}, room: map[string]uint64{}, files: map[string]filesys.Limit{},
 	}
 }
 
@@ -171,7 +168,7 @@ func (v *clusterView) node(node *statev1.Node, state plan.NodeState, answer *pee
 	if !asked || answered {
 		heard = v.now
 	}
-	v.after.heard[id], v.after.outdated[id] = heard, node.GetFeatureLevel() < feature.SafeSplit
+	v.after.heard[id] = heard
 	silent := v.now.Sub(heard)
 	short, known := v.before.short[id]
 	full, wasFull := v.before.full[id]

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/catalog"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -82,9 +81,6 @@ func NewRefusals(catalog *catalog.Catalog, store func(context.Context, []*statev
 
 // Add counts a refusal. It does not wait.
 func (r *Refusals) Add(ctx context.Context, refusal Refusal) {
-	if r.catalog.Cluster().FeatureLevel < feature.Accounts {
-		return
-	}
 	counts := refusal.Counts(ctx, r.catalog)
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/auth"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/callctx"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -107,12 +106,4 @@ func Changes(m *catalog.Catalog, r *spexv1.ListChangesRequest, limits callctx.Li
 		})
 	}
 	return resp
-}
-
-// CheckCallers returns an error if the cluster cannot keep tokens yet.
-func CheckCallers(c catalog.Cluster) error {
-	if c.FeatureLevel >= feature.Callers {
-		return nil
-	}
-	return feature.Refusal("tokens need", feature.Callers, c.FeatureLevel, feature.UpgradeAll)
 }

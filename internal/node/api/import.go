@@ -53,7 +53,6 @@ func Import(catalog *catalog.Catalog, v catalog.SpecView, req *spexv1.ImportMode
 		content.Transitions = slices.DeleteFunc(slices.Clone(content.Transitions), func(t *typesv1.Transition) bool {
 			return slices.Contains(out, ModelTransitions([]*typesv1.Transition{t})[0])
 		})
-	case !Introduces(catalog.Cluster()): // at this feature level, the log cannot store who accepts the transitions
 	case action == spexv1.Forbidden_ACTION_ACCEPT, !req.GetLearning():
 		found.accept(content)
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/refusal"
@@ -57,12 +56,9 @@ func Evidence(machine *fsm.Shard, c fsm.Case) (model.Versions, error) {
 }
 
 // RecordVerdict returns the command that records the judgement about the step of a case.
-//
-// Nodes of earlier releases do not know the allowed actions: the command has them only at the feature
-// level of this release.
-func RecordVerdict(cluster catalog.Cluster, c fsm.Case, j model.Judgement) *statev1.Command {
+func RecordVerdict(c fsm.Case, j model.Judgement) *statev1.Command {
 	var allowed []string
-	if j.AllowedActions != nil && cluster.FeatureLevel >= feature.Callers {
+	if j.AllowedActions != nil {
 		allowed = *j.AllowedActions
 	}
 	return &statev1.Command{Kind: &statev1.Command_RecordVerdict{RecordVerdict: &statev1.RecordVerdict{Step: c.Ref.Proto(), Judgement: &typesv1.Judgement{

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/wire/refusal"
@@ -103,7 +102,7 @@ func (r *Review) undecided(v catalog.SpecView, list []*typesv1.Transition) ([]*t
 			kept[t] = true
 		}
 	}
-	if len(kept) == 0 || r.Catalog.Cluster().FeatureLevel < feature.Answers {
+	if len(kept) == 0 {
 		return list, nil
 	}
 	found, err := FindForbidden(v.Definition, content, func(t model.Transition) bool { return !kept[t] }, nil)
@@ -225,7 +224,7 @@ func ModelTransitions(list []*typesv1.Transition) []model.Transition {
 func Unseen(catalog *catalog.Catalog, key machine.SpecKey, list []*typesv1.Transition) []model.Transition {
 	var open []model.Transition
 	v, _ := catalog.Spec(key.Namespace, key.Name, key.Version)
-	mayBeWithdrawn := lookup.Judges(v.Definition) && catalog.Cluster().FeatureLevel >= feature.Order // only the shards know
+	mayBeWithdrawn := lookup.Judges(v.Definition) // only the shards know
 	for _, t := range ModelTransitions(list) {
 		if _, reviewed := catalog.Review(key, t); !reviewed && (mayBeWithdrawn || !catalog.Deviated(key, t)) {
 			open = append(open, t)

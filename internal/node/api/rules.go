@@ -8,12 +8,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -25,25 +22,6 @@ const (
 	// maxRuleOccurrenceBytes bounds the occurrences of all rules in a response.
 	maxRuleOccurrenceBytes = 512 << 10
 )
-
-func needsRules(c catalog.Cluster, what string) error {
-	return feature.Refusal(what+". That needs", feature.Rules, c.FeatureLevel, feature.UpgradeAll)
-}
-
-// CheckClock refuses an instance with an event clock if the feature level of the cluster is too low. Like CheckStep, it clears
-// the fields that older nodes would refuse.
-func CheckClock(c catalog.Cluster, r *spexv1.InitInstanceRequest) error {
-	if r.GetEventClock() && c.FeatureLevel < feature.Rules {
-		return needsRules(c, "the request has event_clock")
-	}
-	if c.FeatureLevel < feature.Order {
-		r.DoubtMillis = 0
-	}
-	if c.FeatureLevel < feature.Senders {
-		protocol.DropProvenance(r)
-	}
-	return nil
-}
 
 // ruleKey names a rule of a namespace.
 type ruleKey struct {

@@ -9,7 +9,6 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -20,42 +19,15 @@ import (
 // specification, those that were removed from it, and those that it forbids.
 const MaxListedTransitions = 100
 
-// Introduces reports whether the cluster's feature level has the command IntroduceSpecification,
-// which can also bring back an earlier version. Below that level, ApplySpecification is used.
-func Introduces(c catalog.Cluster) bool { return c.FeatureLevel >= feature.Introduce }
-
 // CheckFeatures refuses a specification that needs a higher feature level than the cluster has.
 func CheckFeatures(c catalog.Cluster, s *typesv1.Specification) error {
-	if c.FeatureLevel < feature.Rules && (len(s.GetRules())+len(s.GetData())+len(s.GetTimeouts())+len(s.GetDescription()) > 0 || s.GetErrorPolicy().GetRule() != 0) {
-		return needsRules(c, fmt.Sprintf("the specification %q has rules, data, timeouts or a description", s.GetName()))
-	}
-	if c.FeatureLevel < feature.Stays && len(lookup.Stays(s)) > 0 {
-		return feature.Refusal(fmt.Sprintf("the specification %q has an action that keeps the state, a line with 'in'. That needs", s.GetName()),
-			feature.Stays, c.FeatureLevel, feature.UpgradeAll)
-	}
-	if c.FeatureLevel < feature.Order && (s.GetClockTolerance() != nil || s.GetArrivalOrder()) {
-		return feature.Refusal(fmt.Sprintf("the specification %q has clock_tolerance. That needs", s.GetName()),
-			feature.Order, c.FeatureLevel, feature.UpgradeAll)
-	}
-	if c.FeatureLevel < feature.ExactTimes && s.GetExactTimes() {
-		return feature.Refusal(fmt.Sprintf("the specification %q has 'event_times: exact'. That needs", s.GetName()),
-			feature.ExactTimes, c.FeatureLevel, feature.UpgradeAll)
-	}
 	for _, r := range s.GetRules() {
 		if level := rules.Level(r); c.FeatureLevel < level {
 			return feature.Refusal(fmt.Sprintf("the rule %q of the specification %q needs", r.GetName(), s.GetName()),
 				level, c.FeatureLevel, feature.UpgradeAll)
 		}
 	}
-	if c.FeatureLevel < feature.Causes && (len(s.GetParts()) > 0 || s.GetCauseTimeout() != nil) {
-		return feature.Refusal(fmt.Sprintf("the specification %q uses parts or cause_timeout. They need", s.GetName()),
-			feature.Causes, c.FeatureLevel, feature.UpgradeAll)
-	}
-	if Introduces(c) || s.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_UNSPECIFIED && s.GetErrorPolicy().GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
-		return nil
-	}
-	return feature.Refusal(fmt.Sprintf("the specification %q uses 'model: specification' or on_error.coverage_gap. They need", s.GetName()),
-		feature.Introduce, c.FeatureLevel, feature.UpgradeAll)
+	return nil
 }
 
 // CheckKnown refuses a specification with fields, at any depth, that only a newer release knows. This
@@ -79,13 +51,11 @@ func Introduction(catalog *catalog.Catalog, before catalog.SpecView, namespace s
 		return i
 	}
 	taken := model.Takeover(old, next, known)
-	if catalog.Cluster().FeatureLevel >= feature.Lookup {
-		taken = slices.DeleteFunc(taken, among(forbiddenIn(s, next, taken)))
-		// An acceptance of a step that the old specification allowed was no exception to it, and is none to the new one.
-		holds, settled, specified := among(forbiddenIn(before.Definition, old, known), taken), Settled(catalog, before.Key), specifies(s)
-		accepted := slices.DeleteFunc(known, func(t model.Transition) bool { return !settled(t) || !holds(t) || specified(t) })
-		taken, i.Accepted = slices.DeleteFunc(taken, among(accepted)), transitions(accepted)
-	}
+	taken = slices.DeleteFunc(taken, among(forbiddenIn(s, next, taken)))
+	// An acceptance of a step that the old specification allowed was no exception to it, and is none to the new one.
+	holds, settled, specified := among(forbiddenIn(before.Definition, old, known), taken), Settled(catalog, before.Key), specifies(s)
+	accepted := slices.DeleteFunc(known, func(t model.Transition) bool { return !settled(t) || !holds(t) || specified(t) })
+	taken, i.Accepted = slices.DeleteFunc(taken, among(accepted)), transitions(accepted)
 	i.TakenOver = transitions(taken)
 	return i
 }

@@ -3,10 +3,8 @@ package api
 import (
 	"errors"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
@@ -14,31 +12,13 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// TestNewFieldsNeedTheirFeatureLevel: nodes of an earlier release would stop at an entry with them.
-func TestNewFieldsNeedTheirFeatureLevel(t *testing.T) {
-	for _, tt := range []struct {
-		spec  *typesv1.Specification
-		since uint32
-	}{
-		{&typesv1.Specification{}, 0},
-		{&typesv1.Specification{FirstModel: typesv1.FirstModel_FIRST_MODEL_SPECIFICATION}, 2},
-		{&typesv1.Specification{ErrorPolicy: &typesv1.ErrorPolicy{CoverageGap: typesv1.ErrorAction_ERROR_ACTION_ACCEPT}}, 2},
-		{&typesv1.Specification{Parts: []*typesv1.SpecificationPart{{Name: "p"}}}, 3},
-		{&typesv1.Specification{CauseTimeout: durationpb.New(time.Minute)}, 3},
-		{&typesv1.Specification{CauseTimeout: durationpb.New(time.Minute), FirstModel: typesv1.FirstModel_FIRST_MODEL_SPECIFICATION}, 3},
-		{&typesv1.Specification{Rules: []*typesv1.Rule{{Program: []*typesv1.Instruction{{Op: "when"}}}}}, 9},
-		{&typesv1.Specification{Rules: []*typesv1.Rule{{Program: []*typesv1.Instruction{{Op: "state"}}}}}, 9},
-		{&typesv1.Specification{Stays: []*typesv1.Stay{{}}}, 9},
-		{&typesv1.Specification{Parts: []*typesv1.SpecificationPart{{Stays: []*typesv1.Stay{{}}}}}, 9},
-		{&typesv1.Specification{ClockTolerance: durationpb.New(time.Minute)}, 10},
-		{&typesv1.Specification{ArrivalOrder: true}, 10},
-		{&typesv1.Specification{ExactTimes: true}, 12},
-	} {
-		for level := range uint32(feature.Newest + 1) {
-			err := CheckFeatures(catalog.Cluster{FeatureLevel: level}, tt.spec)
-			if refused := refusal.ReasonOf(err) == typesv1.Reason_REASON_FEATURE_LEVEL; refused != (level < tt.since) || !refused && err != nil {
-				t.Errorf("%v at level %d: %v", tt.spec, level, err)
-			}
+// A node that does not know an operation would stop at an entry with it.
+func TestARuleNeedsTheLevelOfItsOperations(t *testing.T) {
+	for op, since := range feature.Operations() {
+		s := &typesv1.Specification{Rules: []*typesv1.Rule{{Program: []*typesv1.Instruction{{Op: op}}}}}
+		below, from := CheckFeatures(catalog.Cluster{FeatureLevel: since - 1}, s), CheckFeatures(catalog.Cluster{FeatureLevel: since}, s)
+		if refusal.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil {
+			t.Errorf("%s: %v below its level, %v from it on", op, below, from)
 		}
 	}
 }

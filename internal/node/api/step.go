@@ -1,13 +1,9 @@
 package api
 
 import (
-	"fmt"
-
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/catalog"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/conformance"
@@ -56,69 +52,12 @@ func (c *checks) rowVersion(r *spexv1.TransitionRequest) {
 	}
 }
 
-// CheckStep refuses a step that needs a higher feature level than the cluster has. A cluster that
-// cannot hold steps yet applies them in the order in which they arrive: for such a cluster,
-// CheckStep clears the list of steps that the step follows from (the field after). Below feature.Order
-// it clears doubt_millis, and below feature.Senders where the step came from, which older nodes would refuse.
-// So it does with version and process below feature.Processes.
-func CheckStep(c catalog.Cluster, r *spexv1.TransitionRequest) error {
-	if c.FeatureLevel < feature.Rules && (len(r.Data) > 0 || r.QuietUntil != nil) {
-		return needsRules(c, fmt.Sprintf("the step %q has data or quiet_until", r.Action))
-	}
-	if c.FeatureLevel < feature.Rules && protocol.Observed(r) {
-		return needsRules(c, fmt.Sprintf("the step of %q has no action, or has from_state, position, spec or another field for running systems", r.Id))
-	}
-	if c.FeatureLevel < feature.Readings && r.Reading != nil {
-		return feature.Refusal(fmt.Sprintf("the step of %q has the field reading. That needs", r.Id), feature.Readings, c.FeatureLevel, feature.UpgradeAll)
-	}
-	if c.FeatureLevel < feature.Order && (r.Reading.GetDatabase() != 0 || r.Reading.GetCommitTime() != 0) {
-		return feature.Refusal(fmt.Sprintf("the step of %q has reading.database or reading.commit_time. That needs", r.Id), feature.Order, c.FeatureLevel, feature.UpgradeAll)
-	}
-	datesRow := r.Reading.GetRowTime() != 0 || r.Reading.GetRowTimeIsCreation() || r.Reading.GetFallbackTime() != 0
-	if c.FeatureLevel < feature.Proof && datesRow {
-		return feature.Refusal(fmt.Sprintf("the step of %q has reading.row_time or reading.fallback_time. That needs", r.Id), feature.Proof, c.FeatureLevel, feature.UpgradeAll)
-	}
-	ofOutbox := r.Reading.GetOutbox() != 0 || r.Reading.GetRound() != 0 || r.Reading.GetOtherSources() != 0 || r.Reading.GetOthersStored() != 0
-	if c.FeatureLevel < feature.LostCommits && ofOutbox {
-		return feature.Refusal(fmt.Sprintf("the step of %q has reading.outbox. That needs", r.Id), feature.LostCommits, c.FeatureLevel, feature.UpgradeAll)
-	}
+// CheckStep refuses a step with a value that the shards do not know.
+func CheckStep(r *spexv1.TransitionRequest) error {
 	if others := r.Reading.GetOtherSources(); others < 0 || others > typesv1.OtherSources_OTHER_SOURCES_BEHIND {
 		return Malformed("reading.other_sources", "is unknown", "leave it out")
 	}
-	if c.FeatureLevel < feature.AllHoles && protocol.Skipped(r) {
-		return feature.Refusal(fmt.Sprintf("the step of %q has reading.skipped. That needs", r.Id), feature.AllHoles, c.FeatureLevel, feature.UpgradeAll)
-	}
-	if c.FeatureLevel < feature.Purges && (r.Reading.GetDeletion() || len(r.Reading.GetFinishedIn()) > 0) {
-		return feature.Refusal(fmt.Sprintf("the step of %q has reading.deletion. That needs", r.Id), feature.Purges, c.FeatureLevel, feature.UpgradeAll)
-	}
-	if c.FeatureLevel < feature.EarliestBegins && (r.Reading.GetWholeHistory() || r.Reading.GetSeveralStreams()) {
-		what := fmt.Sprintf("the step of %q has reading.whole_history or reading.several_streams. That needs", r.Id)
-		return feature.Refusal(what, feature.EarliestBegins, c.FeatureLevel, feature.UpgradeAll)
-	}
-	if c.FeatureLevel < feature.FinalAction && r.Past.GetFinalAction() != "" {
-		return feature.Refusal(fmt.Sprintf("the past of %q has final_action. That needs", r.Id), feature.FinalAction, c.FeatureLevel, feature.UpgradeAll)
-	}
-	if c.FeatureLevel < feature.Past && protocol.AboutRows(r) {
-		return feature.Refusal(fmt.Sprintf("the step of %q has past, once or links. That needs", r.Id), feature.Past, c.FeatureLevel, feature.UpgradeAll)
-	}
-	if c.FeatureLevel < feature.Order {
-		r.DoubtMillis = 0
-	}
-	if c.FeatureLevel < feature.Processes {
-		r.Version, r.Process = nil, ""
-	}
-	if c.FeatureLevel < feature.Senders {
-		protocol.DropProvenance(r)
-	}
-	if c.FeatureLevel >= feature.Causes {
-		return nil
-	}
-	r.After = nil
-	if r.ToState != "" {
-		return nil
-	}
-	return feature.Refusal(fmt.Sprintf("the step %q names no state. That needs", r.Action),
-		feature.Causes, c.FeatureLevel, "name the state, or upgrade all nodes first")
+	return nil
 }
 
 // StepCommand returns the command for a Transition request. specs are the only specifications whose

@@ -7,7 +7,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -53,17 +52,13 @@ func TestBatchIsOneStepAfterAnother(t *testing.T) {
 			}
 			return nil
 		}, func(out []*Step) { refused += len(out) })
-		level := rapid.SampledFrom([]uint32{1, feature.Behind, feature.Links}).Draw(t, "level")
 		inEntries := func(wave []*Step) error {
 			for entry := range slices.Chunk(wave, rapid.IntRange(1, len(wave)).Draw(t, "steps of an entry")) {
 				_ = shard.apply(entry)
 			}
-			if level < feature.Links && slices.ContainsFunc(wave, func(s *Step) bool { return s.Link != 0 }) {
-				t.Fatalf("a step has a link at level %d", level)
-			}
 			return nil
 		}
-		if err := InWaves(passed, shard.next, level, inEntries); err != nil || len(passed)+refused != len(got) {
+		if err := InWaves(passed, shard.next, inEntries); err != nil || len(passed)+refused != len(got) {
 			t.Fatalf("%d passed and %d were refused: %v", len(passed), refused, err)
 		}
 		naive, failed := lengths{}, map[machine.Key]bool{}

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -19,9 +18,9 @@ var lastLink atomic.Uint64
 // InWaves has the steps of one shard applied, as many at a time as the rule allows. apply must set the outcomes of a wave, or
 // return an error, which ends InWaves. nextSeq returns the number that the next step of an instance gets, 0 without the instance.
 //
-// level is the feature level of the cluster. From feature.Behind on, apply must make a step fail unless its Behind has stored the step
-// before it. From feature.Links on, it must leave a step without an outcome unless the step whose link it needs has succeeded.
-func InWaves(steps []*Step, nextSeq func(machine.Key) uint64, level uint32, apply func(wave []*Step) error) error {
+// apply must make a step fail unless its Behind has stored the step before it. It must leave a step without an outcome unless the step
+// whose link it needs has succeeded.
+func InWaves(steps []*Step, nextSeq func(machine.Key) uint64, apply func(wave []*Step) error) error {
 	for _, s := range steps {
 		s.Response, s.Err, s.Behind, s.Withheld = nil, nil, nil, false // of an earlier attempt
 	}
@@ -29,7 +28,7 @@ func InWaves(steps []*Step, nextSeq func(machine.Key) uint64, level uint32, appl
 		for _, s := range steps {
 			s.Link, s.NeedsLink = 0, 0
 		}
-		wave, rest := nextWave(steps, nextSeq, level)
+		wave, rest := nextWave(steps, nextSeq)
 		if err := apply(wave); err != nil {
 			return err
 		}
@@ -87,7 +86,7 @@ var chainMaps = sync.Pool{New: func() any { return map[machine.Key]chain{} }}
 // In all other cases, the steps of an instance are proposed one by one. The first step may
 // fail because a step of another client has its number, and then the second step could still
 // succeed.
-func nextWave(steps []*Step, nextSeq func(machine.Key) uint64, level uint32) (wave, rest []*Step) {
+func nextWave(steps []*Step, nextSeq func(machine.Key) uint64) (wave, rest []*Step) {
 	if len(steps) == 1 {
 		return steps, nil
 	}
@@ -95,7 +94,6 @@ func nextWave(steps []*Step, nextSeq func(machine.Key) uint64, level uint32) (wa
 	defer chainMaps.Put(chains)
 	defer clear(chains)
 	wave = make([]*Step, 0, len(steps))
-	knowsBehind := level >= feature.Behind
 	for _, s := range steps {
 		key, want := s.Key(), s.Request.GetExpectedSeq()
 		c, later := chains[key]
@@ -104,7 +102,7 @@ func nextWave(steps []*Step, nextSeq func(machine.Key) uint64, level uint32) (wa
 			wave = append(wave, s)
 			continue
 		}
-		mayLink := level >= feature.Links && !c.closed && !hasPlace(c.step.Request) && !hasPlace(s.Request)
+		mayLink := !c.closed && !hasPlace(c.step.Request) && !hasPlace(s.Request)
 		if mayLink {
 			c.step.Link = lastLink.Add(1)
 			s.NeedsLink = c.step.Link
@@ -112,7 +110,7 @@ func nextWave(steps []*Step, nextSeq func(machine.Key) uint64, level uint32) (wa
 			chains[key] = chain{step: s}
 			continue
 		}
-		mayFollow := knowsBehind && !c.closed && !pastAlone(c.step.Request)
+		mayFollow := !c.closed && !pastAlone(c.step.Request)
 		if mayFollow && rises(c.step.Request.GetPosition(), s.Request.GetPosition()) {
 			wave = append(wave, s)
 			s.Behind = c.step
@@ -126,7 +124,7 @@ func nextWave(steps []*Step, nextSeq func(machine.Key) uint64, level uint32) (wa
 		if c.next == 0 {
 			c.next = max(nextSeq(key), 1)
 		}
-		chained := knowsBehind && c.last >= c.next && want == c.last+1
+		chained := c.last >= c.next && want == c.last+1
 		past := want != 0 && want < c.next && c.last != 0 && c.last < c.next
 		if c.closed || !chained && !past {
 			c.closed = true

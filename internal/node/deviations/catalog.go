@@ -5,7 +5,6 @@ import (
 
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/verdict/lookup"
@@ -41,7 +40,7 @@ func (c Decisions) DeletedSince(key machine.SpecKey, at time.Time) bool {
 	if deletion := c.Catalog.Decision(key.Namespace, key.Name, ""); deletion != nil {
 		return at.UnixNano() <= deletion.GetTime()
 	}
-	// Below feature.Triage, the catalog only knows when the specification was applied again.
+	// Of a deletion below feature.Triage, the catalog only knows when the specification was applied again.
 	later := c.Catalog.Versions(key.Namespace, key.Name)
 	return c.Catalog.Deleted(key) && (len(later) == 0 || at.Before(later[len(later)-1].AppliedAt))
 }
@@ -77,12 +76,8 @@ func (c Decisions) RuleTitle(key machine.SpecKey, rule string) string {
 	return c.spec(key.Namespace, key.Name).RuleTitle(rule, key.Version)
 }
 
-// Outboxes returns what waits for the outboxes of a namespace. A sender of an earlier release would name no outage, so nothing waits
-// until the upgrade is finished.
+// Outboxes returns what waits for the outboxes of a namespace.
 func (c Decisions) Outboxes(namespace string, now time.Time) triage.Outboxes {
-	if c.Catalog.Cluster().FeatureLevel < feature.OutboxesWait {
-		return triage.Outboxes{}
-	}
 	known := func(spec, id string) bool {
 		state, _ := c.StateOf(&spexv1.Report{Namespace: namespace, Spec: spec, DeviationId: id}, now)
 		return state == triage.Known

@@ -13,7 +13,6 @@ import (
 
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
@@ -103,7 +102,7 @@ func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest, 
 	answers, resp, limits := got.Shards, &spexv1.ListDeviationsResponse{Failures: got.Failures}, callctx.LimitsFrom(ctx)
 
 	f := triage.ListInput{OldCatalog: got.OldCatalog, SpareSteps: req.GetOnlyList(), SettleTime: s.Catalog.Settings().SettleTime}
-	f.KnowsDoubts = len(got.Failures) == 0 && s.Catalog.Cluster().FeatureLevel >= feature.Accounts
+	f.KnowsDoubts = len(got.Failures) == 0
 	for _, a := range answers {
 		f.Accounts = append(f.Accounts, a.GetAccounts()...)
 		hasOverdue := slices.ContainsFunc(a.GetChecked(), func(c *spexv1.Checked) bool { return len(c.GetOverdue()) > 0 })

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/fsm/catalog"
-	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -26,17 +24,4 @@ func Retention(s *typesv1.Specification) string {
 		return spec.FormatDuration(after) + " in [" + strings.Join(slices.Sorted(slices.Values(states.GetStates())), ", ") + "]"
 	}
 	return ""
-}
-
-// RetentionDiffers reports whether another version that the catalog keeps prunes in another way than a version.
-func RetentionDiffers(cat *catalog.Catalog, to machine.SpecKey) bool {
-	target, _ := cat.Spec(to.Namespace, to.Name, to.Version)
-	first := cat.FirstVersion(to)
-	return slices.ContainsFunc(cat.Models(), func(m catalog.ModelStatus) bool {
-		if m.Key.Namespace != to.Namespace || m.Key.Name != to.Name || m.Key.Version < first {
-			return false
-		}
-		other, ok := cat.Spec(to.Namespace, to.Name, m.Key.Version)
-		return ok && Retention(other.Definition) != Retention(target.Definition)
-	})
 }

@@ -33,27 +33,18 @@ func (n *Service) apply(ctx context.Context, namespace string, s *typesv1.Specif
 
 // introduce makes s the newest version in place of before, which is empty if there is none.
 func (n *Service) introduce(ctx context.Context, namespace string, before catalog.SpecView, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
-	intro := &statev1.Introduction{Specification: s}
-	var res *catalog.Result
-	var err error
-	if api.Introduces(n.Catalog.Cluster()) {
-		if _, same := n.Catalog.SameVersion(namespace, s); !same && before.Model.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
-			// The new model also adopts what the shards have learned, so they first hand
-			// that over to the catalog. If a shard does not answer, the new model must
-			// learn again what only that shard knows.
-			if _, _, err = n.Gather(ctx, machine.SpecKey{}, false); err != nil {
-				return nil, err
-			}
+	if _, same := n.Catalog.SameVersion(namespace, s); !same && before.Model.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
+		// The new model also adopts what the shards have learned, so they first hand
+		// that over to the catalog. If a shard does not answer, the new model must
+		// learn again what only that shard knows.
+		if _, _, err := n.Gather(ctx, machine.SpecKey{}, false); err != nil {
+			return nil, err
 		}
-		intro = api.Introduction(n.Catalog, before, namespace, s)
-		res, err = n.Upload(ctx, intro, func(p *statev1.Payload) *statev1.Command {
-			return &statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: &statev1.IntroduceSpecification{Namespace: namespace, Name: s.GetName(), Payload: p}}}
-		})
-	} else {
-		res, err = n.Upload(ctx, s, func(p *statev1.Payload) *statev1.Command {
-			return &statev1.Command{Kind: &statev1.Command_ApplySpecification{ApplySpecification: &statev1.ApplySpecification{Namespace: namespace, Name: s.GetName(), Payload: p}}}
-		})
 	}
+	intro := api.Introduction(n.Catalog, before, namespace, s)
+	res, err := n.Upload(ctx, intro, func(p *statev1.Payload) *statev1.Command {
+		return &statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: &statev1.IntroduceSpecification{Namespace: namespace, Name: s.GetName(), Payload: p}}}
+	})
 	if err != nil {
 		return nil, err
 	}

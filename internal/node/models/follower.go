@@ -12,7 +12,6 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -256,7 +255,7 @@ func (r *Follower) Install(ctx context.Context, view catalog.SpecView) error {
 		return err
 	}
 	whole := &statev1.SpecificationContent{
-		Specification: view.Definition, Model: content, FrontierTable: table, FirstVersion: r.firstVersion(key),
+		Specification: view.Definition, Model: content, FrontierTable: table, FirstVersion: r.Catalog.FirstVersion(key),
 		EndedRollout: fsm.SpecStatus{Key: key}.LackedRollout(r.Catalog),
 	}
 	return r.proposePayload(ctx, whole, func(p *statev1.Payload) *statev1.Command {
@@ -264,14 +263,4 @@ func (r *Follower) Install(ctx context.Context, view catalog.SpecView) error {
 			Spec: key.Proto(), Payload: p, Mode: m.Mode, ModeRevision: m.ModeRevision,
 		}}}
 	})
-}
-
-// firstVersion returns the version under which the shards count how often the transitions
-// of a specification happened. It returns 0 if the feature level of the cluster is too low
-// for these counts.
-func (r *Follower) firstVersion(key machine.SpecKey) uint64 {
-	if !api.Introduces(r.Catalog.Cluster()) {
-		return 0
-	}
-	return r.Catalog.FirstVersion(key)
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
@@ -93,13 +92,13 @@ func (j *Judge) cacheAfter(r *statev1.Restore) *judgeCache {
 // nil if the verdict is not known yet, because it is being computed or must wait for other
 // computations. In this case, the caller should repeat the call when its signal, the
 // parameter again, is set.
-func (j *Judge) Judge(cluster catalog.Cluster, shard uint32, machine *fsm.Shard, c fsm.Case, again signal.Wake) (*statev1.Command, error) {
+func (j *Judge) Judge(shard uint32, machine *fsm.Shard, c fsm.Case, again signal.Wake) (*statev1.Command, error) {
 	vk := verdictKey{api.ModelKey{Spec: c.Spec, Version: c.ModelVersion}, pendingKey{shard, c.PendingVersion, c.Accepted}, c.Transition}
 	res, known, err := j.compute(vk, machine, c, again)
 	if err != nil || !known {
 		return nil, err
 	}
-	cmd := api.RecordVerdict(cluster, c, res)
+	cmd := api.RecordVerdict(c, res)
 	cmd.Principal = "spex/judge"
 	return cmd, nil
 }

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm/catalog"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/verdict/rollout"
@@ -26,10 +25,6 @@ func (n *Service) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRe
 	return alone(ctx, n, func() (*spexv1.ChangeRolloutResponse, error) {
 		if err := n.Refresh(ctx); err != nil {
 			return nil, err
-		}
-		level := n.Catalog.Cluster().FeatureLevel
-		if level < feature.Rollout {
-			return nil, feature.Refusal("a rollout needs", feature.Rollout, level, feature.UpgradeAll)
 		}
 		if err := api.CheckFeatures(n.Catalog.Cluster(), s); err != nil {
 			return nil, err
@@ -48,7 +43,7 @@ func (n *Service) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRe
 			return nil, err
 		}
 		return &spexv1.ChangeRolloutResponse{
-			Applied: applied, Suspended: next.GetRollout().GetSuspended(), Where: selectMovable(versions, next, applied.Version, level),
+			Applied: applied, Suspended: next.GetRollout().GetSuspended(), Where: selectMovable(versions, next, applied.Version),
 		}, nil
 	})
 }
@@ -167,11 +162,7 @@ func invalid(format string, args ...any) error {
 
 // selectMovable returns the expression for the instances that move to a version with a number: those of all versions to a bridge,
 // and else those of bridges. Versions for which the expression has no room keep their instances.
-func selectMovable(versions []catalog.SpecView, target *typesv1.Specification, number uint64, level uint32) string {
-	inDoubt := "state_unknown"
-	if level < feature.RolloutEnd {
-		inDoubt = "lacks_step"
-	}
+func selectMovable(versions []catalog.SpecView, target *typesv1.Specification, number uint64) string {
 	var terms []string
 	from := target.GetRollout().GetFromVersion()
 	if from != 0 {
@@ -184,10 +175,10 @@ func selectMovable(versions []catalog.SpecView, target *typesv1.Specification, n
 		if from == 0 && v.Definition.GetRollout() == nil {
 			break // the versions before the last rollout
 		}
-		except, ok := rollout.Movable(v.Definition, target, level)
+		except, ok := rollout.Movable(v.Definition, target)
 		term := fmt.Sprintf("spec_version == %d", v.Key.Version)
 		if from == 0 { // the missing step may have gone the other way
-			term += " && !" + inDoubt
+			term += " && !state_unknown"
 		}
 		for _, state := range except {
 			term += " && state != " + strconv.Quote(state)

@@ -35,25 +35,13 @@ func (n *Service) SealModel(ctx context.Context, req *spexv1.SealModelRequest) (
 // seal takes the three steps of SealModel, and sets v.Model to the sealed model.
 func (n *Service) seal(ctx context.Context, v *catalog.SpecView, req *spexv1.SealModelRequest) (*spexv1.SealModelResponse, error) {
 	timeout := n.SealTimeout(ctx)
-	held := api.Introduces(n.Catalog.Cluster())
-	if !held {
-		// The feature level of the cluster is too low for FinishSeal, so the catalog publishes
-		// the model as soon as the last shard has acknowledged the seal. Therefore check the
-		// transitions now, as far as the catalog knows them.
-		content, _, _ := n.Catalog.ModelTransitions(v.Key)
-		if _, err := api.FindForbidden(v.Definition, content, api.Settled(n.Catalog, v.Key), req.GetForbidden()); err != nil {
-			return nil, err
-		}
-	}
-	res, err := n.setMode(ctx, &statev1.ChangeModelMode{Spec: v.Key.Proto(), Mode: typesv1.ModelMode_MODEL_MODE_SEALING, TimeoutNanos: int64(timeout), Held: held})
+	res, err := n.setMode(ctx, &statev1.ChangeModelMode{Spec: v.Key.Proto(), Mode: typesv1.ModelMode_MODEL_MODE_SEALING, TimeoutNanos: int64(timeout), Held: true})
 	if err != nil {
 		return nil, err
 	}
-	var forbidden []*typesv1.Transition
-	if held {
-		if forbidden, err = n.finishSeal(ctx, *v, res.Version, req.GetForbidden()); err != nil {
-			return nil, err
-		}
+	forbidden, err := n.finishSeal(ctx, *v, res.Version, req.GetForbidden())
+	if err != nil {
+		return nil, err
 	}
 	m, err := n.adopted(ctx, v.Key, res.Version)
 	if err != nil {

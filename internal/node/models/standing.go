@@ -11,7 +11,6 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/verdict/lookup"
@@ -33,7 +32,7 @@ func mayOvercount(v catalog.SpecView) bool {
 // recount lowers the numbers of deviations of versions in one namespace to what the shards still have. If the shards do not tell
 // in time, the numbers stay.
 func (n *Service) recount(ctx context.Context, versions []catalog.SpecView) []catalog.SpecView {
-	if n.Catalog.Cluster().FeatureLevel < feature.Order || !slices.ContainsFunc(versions, mayOvercount) {
+	if !slices.ContainsFunc(versions, mayOvercount) {
 		return versions
 	}
 	namespace, spec := versions[0].Key.Namespace, ""
@@ -65,7 +64,7 @@ func (n *Service) needsList(v catalog.SpecView) bool {
 		return false
 	}
 	events, _, _ := n.Catalog.ModelHistory(v.Key)
-	return n.Catalog.Cluster().FeatureLevel < feature.QuickCounts || n.Catalog.Deleted(v.Key) || len(events) >= catalog.MaxModelEvents
+	return n.Catalog.Deleted(v.Key) || len(events) >= catalog.MaxModelEvents
 }
 
 // countByList counts the deviating transitions of each version that have a step and are not rejected, from the list of deviations. An

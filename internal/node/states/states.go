@@ -13,7 +13,6 @@ import (
 
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -154,9 +153,6 @@ func Restores(cmd *statev1.Command) bool {
 
 // Command returns the command of a step of a restore, and the group that applies it.
 func Command(cluster catalog.Cluster, req *spexv1.RestoreRequest) (group uint32, cmd *statev1.Command, err error) {
-	if cluster.FeatureLevel < feature.Restore {
-		return 0, nil, feature.Refusal("a restore needs", feature.Restore, cluster.FeatureLevel, feature.UpgradeAll)
-	}
 	invalid := func(format string, args ...any) error {
 		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, format, args...)
 	}
@@ -166,9 +162,6 @@ func Command(cluster catalog.Cluster, req *spexv1.RestoreRequest) (group uint32,
 		restore := &statev1.Restore{}
 		if err := proto.Unmarshal(step.Begin.GetRestore(), restore); err != nil {
 			return 0, nil, invalid("the restore cannot be decoded: %v", err)
-		}
-		if restore.GetSetBackFrom() != 0 && cluster.FeatureLevel < feature.ResetTime {
-			return 0, nil, feature.Refusal("a restore that resets the time needs", feature.ResetTime, cluster.FeatureLevel, feature.UpgradeAll)
 		}
 		cmd.Kind = &statev1.Command_BeginRestore{BeginRestore: restore}
 	case *spexv1.RestoreRequest_Part:

@@ -21,13 +21,6 @@ func Parse(text string) (d time.Duration, ok bool) {
 	return rules.ParseDuration(text)
 }
 
-// Extended reports whether a text is a duration that CEL itself does not read.
-func Extended(text string) bool {
-	_, err := time.ParseDuration(text)
-	_, ok := rules.ParseDuration(text)
-	return ok && err != nil
-}
-
 // Option returns a CEL option that makes duration() convert texts with Parse.
 func Option() cel.EnvOption {
 	return cel.Function(overloads.TypeConvertDuration,

@@ -3,7 +3,6 @@ package rollout
 import (
 	"slices"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -48,17 +47,13 @@ func Exposed(own, newest *typesv1.Specification) func(state string) bool {
 
 // Movable says which instances a rollout may migrate from the compiled version own to target, without accusing them of their earlier steps
 // and without having them time out or be pruned sooner. If ok is false, none may move. Otherwise all may, but for those in one of the
-// states in except. level is the cluster's feature level.
-func Movable(own, target *typesv1.Specification, level uint32) (except []string, ok bool) {
+// states in except.
+func Movable(own, target *typesv1.Specification) (except []string, ok bool) {
 	from, to := newIndexedVersion(own), newIndexedVersion(target)
 	for _, r := range target.GetRules() {
 		needs := rules.NeedsOf(r)
-		remembers := needs.WholePast
-		if level < feature.RolloutEnd { // a migration would rely on previous values that the other code may have outdated
-			remembers = needs.Remembers()
-		}
 		// A migration to a rollout version leaves totals and deadlines unchecked if the code of another version may have caused them.
-		judgesPast := len(needs.Meta) > 0 || remembers && target.GetRollout() == nil
+		judgesPast := len(needs.Meta) > 0 || needs.WholePast && target.GetRollout() == nil
 		if judgesPast && !from.hasRule(r) {
 			return nil, false
 		}

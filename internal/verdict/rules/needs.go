@@ -22,9 +22,6 @@ type Needs struct {
 	WholePast bool
 }
 
-// Remembers reports whether the rule depends on earlier steps.
-func (n Needs) Remembers() bool { return n.WholePast || len(n.Previous) > 0 }
-
 // NeedsOf returns what a compiled rule reads. The rule may be nil.
 func NeedsOf(r *typesv1.Rule) Needs {
 	n := Needs{Keys: slices.Concat(r.GetPer(), r.GetForEvery()), Times: len(r.GetExpect()) > 0}
