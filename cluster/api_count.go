@@ -31,8 +31,6 @@ func (n *Node) CountInstances(ctx context.Context, req *spexv1.CountInstancesReq
 			counts = append(counts, a.Resp.GetCount())
 		case reason == typesv1.Reason_REASON_LIMIT_EXCEEDED:
 			return nil, a.Err
-		case reason == invalidArgument: // the request is valid, so the node does not know its kind
-			failures = append(failures, shardFailure(a.Shard, olderNode(a.Shard, "count instances")))
 		default:
 			failures = append(failures, shardFailure(a.Shard, a.Err))
 		}

@@ -2,16 +2,13 @@ package cluster
 
 import (
 	"context"
-	"errors"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/wire/callctx"
-	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -49,9 +46,6 @@ func (n *Node) ListInstances(ctx context.Context, req *spexv1.ListInstancesReque
 			return nil, err
 		case err != nil:
 			resp.Failures = append(resp.Failures, shardFailure(id, err))
-		case filtered(req) && uint64(len(list.GetInstances())) > list.GetExamined():
-			resp.Failures = append(resp.Failures, shardFailure(id, olderNode(id, "filter instances")))
-			w.Advance("")
 		default:
 			resp.Instances = append(resp.Instances, list.GetInstances()...)
 			addExamined(resp, list)
@@ -94,18 +88,8 @@ func shardFailure(id uint32, err error) *spexv1.ShardFailure {
 	return &spexv1.ShardFailure{Shard: id, Error: api.ErrorDetail(err)}
 }
 
-// olderNode returns the error for a shard whose answer shows that its node does not know a request.
-func olderNode(id uint32, what string) error {
-	return refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "a node of shard %d cannot %s: it runs an older release", id, what)
-}
-
 // serveList returns one page of this shard. The token is that of api.Reader.List.
-func (r *replica) serveList(ctx context.Context, forwarded *peerv1.ForwardRequest) (*spexv1.ListInstancesResponse, error) {
-	req := forwarded.GetList()
-	if forwarded.GetSlots() == nil { // a node of an earlier release passes on the paged of its client, and cannot use pages
-		req = proto.CloneOf(req)
-		req.Paged = false
-	}
+func (r *replica) serveList(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
 	info, err := r.prepareRead(ctx, req.GetConsistency(), 0)
 	if err != nil {
 		return nil, err
@@ -113,13 +97,9 @@ func (r *replica) serveList(ctx context.Context, forwarded *peerv1.ForwardReques
 	ctx, cancel := answerContext(ctx)
 	defer cancel()
 	reader := r.reader(ctx, req.GetNamespace())
-	if req.GetOrder() != spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED && req.GetPaged() {
+	if req.GetOrder() != spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED {
 		// All shards work on such a page at once. With equal shares they come back to about the same time.
 		reader.Budget = max(int(req.GetPageSize()), maxCallExamined/max(1, int(r.node.catalog.machine.Cluster().Shards)))
 	}
-	resp, err := reader.List(ctx, req, req.GetPageToken(), info)
-	if errors.Is(err, query.ErrStopped) { // only a node of an earlier release asks for a whole list
-		return nil, tooManyToSort()
-	}
-	return resp, err
+	return reader.List(ctx, req, req.GetPageToken(), info)
 }

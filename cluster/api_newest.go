@@ -31,12 +31,12 @@ func (n *Node) listNewest(ctx context.Context, req *spexv1.ListInstancesRequest)
 	}
 	m := &timeMerge{order: req.GetOrder(), size: int(req.GetPageSize()), at: at, page: &spexv1.ListInstancesResponse{}}
 	// The hash gives each shard about the same part of a page.
-	m.each = min(m.size, 2*m.size/int(cluster.Shards)+20)
+	each := min(m.size, 2*m.size/int(cluster.Shards)+20)
 	paced, cancel := answerContext(ctx)
 	defer cancel()
 	for {
 		call, cancel := callctx.WithShare(ctx, 1, listShare)
-		answers := n.router.OnAll(call, stale(req.GetConsistency()), func() *peerv1.ForwardRequest { return listRequest(req, api.FormatPlace(m.at), m.each) })
+		answers := n.router.OnAll(call, stale(req.GetConsistency()), func() *peerv1.ForwardRequest { return listRequest(req, api.FormatPlace(m.at), each) })
 		cancel()
 		more, err := m.add(answers)
 		full := len(m.page.Instances) == m.size
@@ -61,8 +61,8 @@ func tooManyToSort() error {
 // timeMerge makes one page in the order of time from the pages of the shards.
 type timeMerge struct {
 	order spexv1.InstanceOrder
-	// size is that of the page, and each that of the page of a shard.
-	size, each int
+	// size is that of the page.
+	size int
 	// at is the place up to which page has the instances of all shards that answered.
 	at   fsm.Place
 	page *spexv1.ListInstancesResponse
@@ -76,7 +76,7 @@ func (m *timeMerge) add(answers []route.PartAnswer) (more bool, err error) {
 	m.page.Reads = nil // those of the last round stand for all
 	for _, a := range answers {
 		list := a.Resp.GetList()
-		reached, stopped, err := m.reach(a)
+		reached, stopped, err := reach(a)
 		if refusesFilter(err) {
 			return false, err
 		}
@@ -91,7 +91,7 @@ func (m *timeMerge) add(answers []route.PartAnswer) (more bool, err error) {
 		addExamined(m.page, list)
 	}
 	found = slices.DeleteFunc(found, func(in *spexv1.Instance) bool {
-		return query.ComparePlaces(m.placeOf(in), m.at) <= 0 || more && query.ComparePlaces(m.placeOf(in), end) > 0
+		return more && query.ComparePlaces(m.placeOf(in), end) > 0
 	})
 	slices.SortFunc(found, m.compare)
 	if room := m.size - len(m.page.Instances); len(found) > room {
@@ -102,24 +102,13 @@ func (m *timeMerge) add(answers []route.PartAnswer) (more bool, err error) {
 }
 
 // reach returns the place at which a shard has stopped, if it has.
-func (m *timeMerge) reach(a route.PartAnswer) (at fsm.Place, stopped bool, err error) {
+func reach(a route.PartAnswer) (at fsm.Place, stopped bool, err error) {
 	list := a.Resp.GetList()
-	switch {
-	case a.Err != nil:
+	if a.Err != nil || list.GetReachedTime() == nil {
 		return at, false, a.Err
-	case list.GetReachedTime() != nil:
-		at, err = api.ParsePlace(list.GetNextPageToken())
-		return at, true, err
-	case list.GetNextPageToken() != "": // the node ignores the order, and has sent its first page by id
-		return at, false, olderNode(a.Shard, "list instances by time")
-	case len(list.GetInstances()) < m.each:
-		return at, false, nil
 	}
-	// A node that ignores the place sends its latest instances, and does not say whether it has more.
-	if at = m.placeOf(slices.MaxFunc(list.GetInstances(), m.compare)); query.ComparePlaces(at, m.at) <= 0 {
-		return at, false, olderNode(a.Shard, "continue a list in the order of time")
-	}
-	return at, true, nil
+	at, err = api.ParsePlace(list.GetNextPageToken())
+	return at, true, err
 }
 
 func (m *timeMerge) fail(id uint32, err error) {

@@ -36,8 +36,6 @@ func answerOf(shard int, text string) route.PartAnswer {
 	case "":
 	case "down":
 		a.Err = errors.New("down")
-	case "by id":
-		list.NextPageToken = "x"
 	default:
 		list.NextPageToken, list.ReachedTime = api.FormatPlace(at), timestamppb.New(at.At)
 	}
@@ -46,20 +44,16 @@ func answerOf(shard int, text string) route.PartAnswer {
 
 func TestMergeInTheOrderOfTime(t *testing.T) {
 	for _, tc := range []struct {
-		name, after string
-		shards      []string
-		want        string // as the answer of a shard, and the shards that failed
+		name   string
+		shards []string
+		want   string // as the answer of a shard, and the shards that failed
 	}{
-		{"all shards at their ends", "", []string{"ad", "b"}, "abd []"},
-		{"a shard has not come as far as the others", "", []string{"ad", "b|c", "|e"}, "ab|c []"},
-		{"more than a page", "", []string{"ad", "bc", "e"}, "abcd|d []"},
-		{"a shard is down", "", []string{"|down", "b|c"}, "b|c [1]"},
-		{"an older node may have more after its full page", "", []string{"abc", "d"}, "abc|c []"},
-		{"an older node repeats all that it has", "b", []string{"ad", "c"}, "cd []"},
-		{"an older node cannot go on", "c", []string{"abc", "d"}, "d [1]"},
-		{"a node that knows no order", "", []string{"a", "zy|by id"}, "a [2]"},
+		{"all shards at their ends", []string{"ad", "b"}, "abd []"},
+		{"a shard has not come as far as the others", []string{"ad", "b|c", "|e"}, "ab|c []"},
+		{"more than a page", []string{"ad", "bc", "e"}, "abcd|d []"},
+		{"a shard is down", []string{"|down", "b|c"}, "b|c [1]"},
 	} {
-		m := &timeMerge{order: spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, size: 4, each: 3, at: placeOfLetter(tc.after), page: &spexv1.ListInstancesResponse{}}
+		m := &timeMerge{order: spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, size: 4, page: &spexv1.ListInstancesResponse{}}
 		var answers []route.PartAnswer
 		for i, text := range tc.shards {
 			answers = append(answers, answerOf(i+1, text))

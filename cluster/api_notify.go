@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spexio/spex/internal/sys/panics"
@@ -45,8 +46,8 @@ func (n *Node) testFrom(ctx context.Context, node *statev1.Node) *spexv1.Notific
 		Target: &peerv1.Target{}, Request: &peerv1.ForwardRequest_Notify{Notify: &spexv1.SendTestNotificationRequest{}},
 	}); err != nil {
 		test.Error = err.Error()
-	} else if test = resp.GetNotify(); test == nil {
-		test = &spexv1.NotificationTest{Error: "the node runs a release without notifications"}
+	} else {
+		test = cmp.Or(resp.GetNotify(), test)
 	}
 	test.NodeId, test.NodeName = node.GetId(), node.GetName()
 	return test

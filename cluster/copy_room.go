@@ -65,11 +65,8 @@ func (set *replicaSet) roomForCopy(ctx context.Context, node string, id uint32, 
 	ctx, cancel := context.WithTimeout(ctx, route.SurveyPatience)
 	defer cancel()
 	resp := set.node.asker.Node(ctx, node, &peerv1.StatusRequest{Groups: []uint32{id}, CopyBytes: need})
-	switch {
-	case len(resp.GetGroups()) == 0 || !route.TakesPart(resp.GetGroups()[0]):
+	if len(resp.GetGroups()) == 0 || !route.TakesPart(resp.GetGroups()[0]) {
 		return 0, false
-	case resp.CopyRoomBytes == nil: // an earlier release
-		return set.spare(resp.GetSpace()), true
 	}
 	return resp.GetCopyRoomBytes(), true
 }

@@ -148,3 +148,8 @@ func (n *Node) newReplicaSet() *replicaSet {
 		clock: n.clock, judge: n.judge, queries: &n.queries, deviations: n.deviations, lists: n.lists, leads: n.leads,
 	})
 }
+
+// askPeer forwards a request about a shard.
+func (n *Node) askPeer(ctx context.Context, to string, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
+	return n.cfg.Peers.Forward(ctx, to, req)
+}

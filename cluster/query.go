@@ -25,9 +25,6 @@ const (
 	deletePage = 500
 )
 
-// filtered reports whether the shards must examine instances one by one for the answer.
-func filtered(f api.Filter) bool { return f.GetWhere() != "" || f.GetStuckNanos() > 0 }
-
 // refusesFilter reports whether an error is about the filter itself, so that every shard
 // would return the same error.
 func refusesFilter(err error) bool {

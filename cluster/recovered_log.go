@@ -39,7 +39,7 @@ func (l recoveryLogger) beforeServing(ctx context.Context, g *shard.Group, propo
 		return err
 	}
 	switch voters, _ := g.Members(); {
-	case len(voters) > 1: // spex recover was interrupted, or an earlier release has served since
+	case len(voters) > 1: // spex recover was interrupted, or the data is from a release that did not record recoveries
 	case g.ID() == store.CatalogGroup:
 		err = l.logInCatalog(g, at, propose)
 	default:

@@ -178,7 +178,7 @@ func boundDeviations(resp *spexv1.ListDeviationsResponse) {
 		}
 		return true
 	}
-	// Released programs read the first, so it has the room that it had.
+	// The field deviations gets its room first.
 	if !fit(&resp.Deviations) {
 		resp.Truncated, resp.OnlyOverflow = true, false
 	}

@@ -77,19 +77,16 @@ func TestAStaleReadLeavesAReplicaThatCannotRead(t *testing.T) {
 	}
 }
 
-// TestAnOlderNodeGetsNoPagesByTime: it names no slots, forwards the fields that it does not know, and takes a token for an error.
-func TestAnOlderNodeGetsNoPagesByTime(t *testing.T) {
+func TestAShardSendsPagesByTime(t *testing.T) {
 	n := newNode(NodeConfig{Self: &statev1.Node{Id: "a"}, groups: reachGroups{}, Now: time.Now})
 	defer n.stop()
 	catalogtest.Form(t, n.catalog.machine, "a")
 	r := &replica{id: 1, node: n.replicas.node, set: n.replicas, machine: shardWithInstances(t), group: leadingGroup{}}
 	list := &spexv1.ListInstancesRequest{Namespace: "default", Order: spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, Consistency: spexv1.Consistency_CONSISTENCY_STALE}
-	for _, slots := range []*peerv1.SlotSpan{nil, {End: machine.AllSlots().End}} {
-		req := listRequest(list, "", 1)
-		req.Slots = slots
-		resp, err := r.serve(t.Context(), req)
-		if page := resp.GetList(); err != nil || len(page.GetInstances()) != 1 || (page.GetNextPageToken() == "") != (slots == nil) {
-			t.Errorf("for the slots %v: %v, %v", slots, page, err)
-		}
+	req := listRequest(list, "", 1)
+	req.Slots = &peerv1.SlotSpan{End: machine.AllSlots().End}
+	resp, err := r.serve(t.Context(), req)
+	if page := resp.GetList(); err != nil || len(page.GetInstances()) != 1 || page.GetNextPageToken() == "" {
+		t.Errorf("%v, %v", page, err)
 	}
 }

@@ -57,7 +57,7 @@ func (r *replica) serveKind(ctx context.Context, req *peerv1.ForwardRequest) (*p
 		resp, err := r.serveHistory(ctx, kind.History)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_History{History: resp}}, err
 	case *peerv1.ForwardRequest_List:
-		resp, err := r.serveList(ctx, req)
+		resp, err := r.serveList(ctx, req.GetList())
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_List{List: resp}}, err
 	case *peerv1.ForwardRequest_Count:
 		resp, err := r.serveCount(ctx, kind.Count)

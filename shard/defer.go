@@ -16,7 +16,7 @@ import (
 //
 // The leader defers steps, not the client. Only here do the steps of all programs meet, so that a synchronous step finds the
 // deferred ones ahead of it. That matters because no late step can pass a step without an event time. A caller must ask for
-// deferral. The field brief cannot stand for that request, since released clients set it in a flush too.
+// deferral. The field brief cannot stand for that request, since clients set it in a flush too.
 const (
 	// worthAnEntry is the number of commands that do not wait for the tick.
 	worthAnEntry = 64

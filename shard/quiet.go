@@ -10,8 +10,8 @@ import (
 	"github.com/spexio/spex/internal/sys/signal"
 )
 
-// maxHold is for how many heartbeats a repetition is held at most. Then it is sent after all, for a follower of an
-// earlier release that was opened again between two heartbeats, and so has forgotten the commit index.
+// maxHold is for how many heartbeats a repetition is held at most. Then it is sent after all, in case the follower
+// has forgotten the commit index without this leader learning of it.
 const maxHold = 32
 
 // quietTransport lowers what an idle group costs its leader and its followers. An idle process spends its time on waking

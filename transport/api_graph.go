@@ -93,7 +93,7 @@ func (s *apiServer) countPending(ctx context.Context, req *spexv1.AcceptDeviatio
 }
 
 // instancesIn returns how many instances of a specification are in the states that are set. Where the counts of the
-// shards cannot tell, as with nodes of an earlier release, it has the instances looked at.
+// shards cannot tell, it has the instances looked at.
 func (s *apiServer) instancesIn(ctx context.Context, namespace, spec string, states map[string]bool) (sum uint64, ok bool) {
 	if backend, ok := s.backend.(Counts); ok {
 		counts, err := backend.CountInstances(ctx, &spexv1.CountInstancesRequest{

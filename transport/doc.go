@@ -14,9 +14,8 @@
 // goroutine of its own. Requests of more than 64 KiB, and all requests while 256 KiB wait, are ordinary calls, which
 // gRPC sends in turns. Snapshots have a limited rate.
 //
-// The receiver checks the sender, the receiver and the cluster with every message. A node of a release without links
-// gets ordinary calls. After a failed call, the sender asks which node is at the other end, and closes a connection that leads
-// to the wrong one (peer_identity.go).
+// The receiver checks the sender, the receiver and the cluster with every message. After a failed call, the sender asks
+// which node is at the other end, and closes a connection that leads to the wrong one (peer_identity.go).
 //
 // A node that cannot connect to a peer may send all its calls through a third node (peer_relay.go). The relay passes on
 // only the methods of its own peer server, only to nodes of its cluster, and never to another relay.

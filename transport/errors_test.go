@@ -64,7 +64,7 @@ func TestErrorsOfOthers(t *testing.T) {
 		{"anything", errors.New("disk on fire"), codes.Internal, typesv1.Reason_REASON_INTERNAL, false},
 		{"bare unavailable", status.Error(codes.Unavailable, "gone"), codes.Unavailable, typesv1.Reason_REASON_UNAVAILABLE, false},
 		{"too large", status.Error(codes.ResourceExhausted, "message larger than max"), codes.ResourceExhausted, typesv1.Reason_REASON_LIMIT_EXCEEDED, false},
-		{"old peer", status.Error(codes.Unimplemented, "unknown method"), codes.Unimplemented, typesv1.Reason_REASON_FEATURE_LEVEL, true},
+		{"unknown method", status.Error(codes.Unimplemented, "unknown method"), codes.Unimplemented, typesv1.Reason_REASON_FEATURE_LEVEL, true},
 		{"not UTF-8", &refusal.Error{Reason: typesv1.Reason_REASON_QUEUE_FULL, Message: "caf\xe9"}, codes.ResourceExhausted, typesv1.Reason_REASON_QUEUE_FULL, false},
 		{"unknown reason", &refusal.Error{Reason: 9999, Message: "from the future", NotApplied: true}, codes.Internal, 9999, true},
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // Forward hands a request to the leader of a shard. Concurrent requests to one node share the messages
-// of a link. A large request, and one to a node of an older release, is a call of its own.
+// of a link. A large request is a call of its own.
 func (p *Peers) Forward(ctx context.Context, to string, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
 	resp, err := p.forwardOnLink(ctx, to, req)
 	if err != errNotOnLink {

@@ -35,8 +35,8 @@ func (n *PeerNet) relayFor(to string) string {
 	return ""
 }
 
-// Probe asks a peer which nodes it can call. The call is direct, also if the peer has a relay. A peer of a release
-// without relays responds with nil. ctx must have a deadline.
+// Probe asks a peer which nodes it can call. The call is direct, also if the peer has a relay.
+// ctx must have a deadline.
 func (n *PeerNet) Probe(ctx context.Context, to string) (*peerv1.Links, error) {
 	c, err := n.connect(to, "")
 	if err != nil {

@@ -17,8 +17,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/internal/testkit/long"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -54,17 +52,12 @@ func (c *callCounter) intercept(ctx context.Context, req any, info *grpc.UnarySe
 	return next(ctx, req)
 }
 
-// interceptStream refuses links if old is set, as a release without them does.
-func (c *callCounter) interceptStream(old bool) grpc.StreamServerInterceptor {
-	return func(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-		if info.FullMethod != peerv1.RaftService_Link_FullMethodName {
-			return next(srv, s)
-		}
-		if old {
-			return status.Error(codes.Unimplemented, "unknown method Link")
-		}
-		return next(srv, &countedLink{s, c})
+// interceptStream counts the calls on links.
+func (c *callCounter) interceptStream(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+	if info.FullMethod != peerv1.RaftService_Link_FullMethodName {
+		return next(srv, s)
 	}
+	return next(srv, &countedLink{s, c})
 }
 
 type countedLink struct {
@@ -98,18 +91,12 @@ const raftTestGroup = 5
 // startRaft starts the id-th of three members, n1 to n3.
 func startRaft(t *testing.T, m *peerMesh, i int) *raftMember {
 	t.Helper()
-	return startRaftOf(t, m, i, false)
-}
-
-// startRaftOf does the same as startRaft; an old member knows no links.
-func startRaftOf(t *testing.T, m *peerMesh, i int, old bool) *raftMember {
-	t.Helper()
 	r := &raftMember{
 		id: fmt.Sprintf("n%d", i), address: fmt.Sprintf("host%d:1", i),
 		fsm: &setFSM{set: map[string]int{}}, calls: &callCounter{n: map[string]int{}},
 	}
 	r.node = m.start(r.id, r.address, nil, nil, WithPeerGRPC(
-		grpc.ChainUnaryInterceptor(r.calls.intercept), grpc.ChainStreamInterceptor(r.calls.interceptStream(old)), countingStreams(func() { r.chunks.Add(1) })))
+		grpc.ChainUnaryInterceptor(r.calls.intercept), grpc.ChainStreamInterceptor(r.calls.interceptStream), countingStreams(func() { r.chunks.Add(1) })))
 	r.transport = r.node.Raft(raftTestGroup)
 
 	cfg := raft.DefaultConfig()
@@ -176,48 +163,34 @@ func wantSame(t *testing.T, members []*raftMember, want map[string]int) {
 }
 
 func TestRaftElectsAndReplicates(t *testing.T) {
-	unary := []string{"RequestPreVote", "RequestVote", "AppendEntries", "Heartbeat"}
-	links := slices.Collect(maps.Values(linkMethods))
-	for _, tt := range []struct {
-		name        string
-		old         int // so many members know no links
-		want, never []string
-	}{
-		// Large entries get calls of their own.
-		{"on links", 0, append(links, "AppendEntries"), []string{"RequestPreVote", "RequestVote", "Heartbeat"}},
-		{"with an older release", 1, []string{"AppendEntries"}, nil},
-		{"without links", 3, unary, links},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			m := newPeerMesh(t)
-			var members []*raftMember
-			for i := 1; i <= 3; i++ {
-				members = append(members, startRaftOf(t, m, i, i <= tt.old))
-			}
-			want := map[string]int{}
-			for i := range 100 {
-				// The entries have every size up to the largest.
-				data := fmt.Appendf(nil, "command %4d", i)
-				data = append(data, make([]byte, i*(MaxEntryBytes-len(data))/99)...)
-				want[string(data[:12])] = len(data)
-				propose(t, members, data)
-			}
-			wantSame(t, members, want)
-			total := func(method string) (n int) {
-				for _, r := range members {
-					n += r.calls.count(method)
-				}
-				return n
-			}
-			for _, method := range tt.want {
-				eventually(t, method+" is received", func() bool { return total(method) > 0 })
-			}
-			for _, method := range tt.never {
-				if n := total(method); n > 0 {
-					t.Errorf("%s: %d calls", method, n)
-				}
-			}
-		})
+	m := newPeerMesh(t)
+	var members []*raftMember
+	for i := 1; i <= 3; i++ {
+		members = append(members, startRaft(t, m, i))
+	}
+	want := map[string]int{}
+	for i := range 100 {
+		// The entries have every size up to the largest.
+		data := fmt.Appendf(nil, "command %4d", i)
+		data = append(data, make([]byte, i*(MaxEntryBytes-len(data))/99)...)
+		want[string(data[:12])] = len(data)
+		propose(t, members, data)
+	}
+	wantSame(t, members, want)
+	total := func(method string) (n int) {
+		for _, r := range members {
+			n += r.calls.count(method)
+		}
+		return n
+	}
+	// Large entries get calls of their own.
+	for _, method := range append(slices.Collect(maps.Values(linkMethods)), "AppendEntries") {
+		eventually(t, method+" is received", func() bool { return total(method) > 0 })
+	}
+	for _, method := range []string{"RequestPreVote", "RequestVote", "Heartbeat"} {
+		if n := total(method); n > 0 {
+			t.Errorf("%s: %d calls", method, n)
+		}
 	}
 }
 

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/internal/wire/codec"
 	"github.com/spexio/spex/internal/wire/frames"
@@ -76,8 +74,7 @@ const (
 	forwardedCalls
 )
 
-// link returns the link to a peer, and opens one if there is none. It returns errNotOnLink if the
-// peer does not know links.
+// link returns the link to a peer, and opens one if there is none.
 func (n *PeerNet) link(to string, purpose linkPurpose) (*peerLink, error) {
 	c, err := n.peer(to)
 	if err != nil {
@@ -86,9 +83,6 @@ func (n *PeerNet) link(to string, purpose linkPurpose) (*peerLink, error) {
 	cluster := n.cfg.ClusterID()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.unaryOnly != 0 && c.unaryOnly == c.dials.Load() {
-		return nil, errNotOnLink
-	}
 	if old := c.links[purpose]; old != nil && old.ctx.Err() == nil {
 		if old.cluster == cluster {
 			return old, nil
@@ -115,7 +109,6 @@ func (n *PeerNet) link(to string, purpose linkPurpose) (*peerLink, error) {
 
 // run opens the stream and sends the calls, until the link ends.
 func (l *peerLink) run() {
-	dials := l.conn.dials.Load()
 	stream, err := l.conn.conn.NewStream(l.ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true},
 		peerv1.RaftService_Link_FullMethodName, grpc.ForceCodecV2(frames.Codec))
 	if err != nil {
@@ -125,7 +118,7 @@ func (l *peerLink) run() {
 	l.mu.Lock()
 	l.open = true
 	l.mu.Unlock()
-	if !l.net.spawn(func() { l.receive(stream, dials) }) {
+	if !l.net.spawn(func() { l.receive(stream) }) {
 		l.end(context.Canceled)
 		return
 	}
@@ -158,19 +151,13 @@ func (l *peerLink) run() {
 }
 
 // receive hands the answers to the callers, until the stream ends.
-func (l *peerLink) receive(stream grpc.ClientStream, dials uint64) {
+func (l *peerLink) receive(stream grpc.ClientStream) {
 	for {
 		var m peerv1.LinkResponse
 		err := stream.RecvMsg(&m)
 		if err == nil {
 			l.deliver(m.Answers)
 			continue
-		}
-		if status.Code(err) == codes.Unimplemented {
-			l.conn.mu.Lock()
-			l.conn.unaryOnly = dials
-			l.conn.mu.Unlock()
-			err = errNotOnLink
 		}
 		l.end(err)
 		return

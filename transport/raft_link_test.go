@@ -217,36 +217,6 @@ func TestBusyGroupOnALinkDelaysOnlyItself(t *testing.T) {
 	}
 }
 
-// A peer that did not know links is asked for one again after it was started again.
-func TestUpgradedPeerGetsALink(t *testing.T) {
-	m := newPeerMesh(t)
-	a := m.start("n1", "a:1", nil, nil).Raft(1)
-	start := func(old bool) (*meshNode, *callCounter) {
-		calls := &callCounter{n: map[string]int{}}
-		n2 := m.start("n2", "b:1", nil, nil, WithPeerGRPC(
-			grpc.ChainUnaryInterceptor(calls.intercept), grpc.ChainStreamInterceptor(calls.interceptStream(old))))
-		go echo(n2.Raft(1))
-		return n2, calls
-	}
-	beat := func() error { return a.AppendEntries("n2", "n2", beatOf("n1"), &raft.AppendEntriesResponse{}) }
-	n2, calls := start(true)
-	for range 5 {
-		if err := beat(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if n := calls.count("Heartbeat"); n != 5 {
-		t.Errorf("the old release received %d heartbeats", n)
-	}
-	n2.stop("b:1")
-	_, calls = start(false)
-	eventually(t, "a heartbeat arrives on a link", func() bool { return beat() == nil && calls.count("Heartbeat on a link") > 0 })
-	// The first call opens the connection, and may still be a unary one.
-	if n := calls.count("Heartbeat"); n > 1 {
-		t.Errorf("the new release received %d unary heartbeats", n)
-	}
-}
-
 // A link does not outlive the cluster id of either side.
 func TestLinkEndsWithItsCluster(t *testing.T) {
 	for i, name := range []string{"sender", "receiver"} {

@@ -22,10 +22,8 @@
 //   - The index has restored instances by their last step, like all others. Timers count from the end of the restore if that
 //     is later, so no index key changes.
 //   - A restore aborts a seal that was under way, so the model learns again. Steps that awaited a verdict are judged again.
-//   - The backup commands of earlier releases store a state as it comes, but stop at a kind of record that they do not know.
-//     So the server puts a kind that they know in front of each later one (internal/node/shardparts.Send), and protobuf
-//     drops it for a reader that knows both. Their digests stay right while new fields of an instance get the highest
-//     numbers. internal/testkit/oldschema has their schemas for tests.
+//   - In the backups of servers up to v0.8.0, an empty ModelRecord precedes some records, and protobuf drops it. The digest of an
+//     earlier command stays right while new fields of an instance get the highest numbers.
 //   - The command reads the backup twice. Its check for room uses the default limit at which a node refuses data.
 //   - The time of a log never goes back, but a restore can begin a new log at an earlier time (backup.timeReset).
 //   - Log indexes begin anew in the new cluster, so incarnations get an offset, and remembered requests the index of the

@@ -4,17 +4,16 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
-	"io"
+	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/node/shardparts"
 	"github.com/spexio/spex/internal/storage/snapshot"
 	"github.com/spexio/spex/internal/testkit/filled"
-	"github.com/spexio/spex/internal/testkit/oldschema"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -46,89 +45,50 @@ func asSent(t *testing.T, records ...*statev1.Record) []byte {
 	return sent.Bytes()
 }
 
-// The commands of all releases get past every kind of record, and this release finds the record unchanged in their files.
-func TestReleasedCommandsStoreEveryKindOfRecord(t *testing.T) {
-	releases := oldschema.Releases(t)
+// Up to v0.8.0, servers put an empty ModelRecord in front of the later kinds of records, and backups have it.
+func TestARecordIsReadBehindItsCarrier(t *testing.T) {
+	carrier := []byte{5<<3 | byte(protowire.BytesType), 0}
 	kinds := (&statev1.Record{}).ProtoReflect().Descriptor().Fields()
 	for i := range kinds.Len() {
 		want := &statev1.Record{}
 		filled.Field(want, kinds.Get(i), "")
-		records := 0
-		err := snapshot.Read(bytes.NewReader(asSent(t, want)), func(raw []byte) error {
-			records++
-			for _, release := range releases {
-				if _, _, err := release.Recode(raw); err != nil {
-					return err
-				}
-			}
-			return snapshot.Decode(raw, func(got *statev1.Record) error {
-				if !proto.Equal(got, want) {
-					t.Errorf("%s: got %v, want %v", kinds.Get(i).Name(), got, want)
-				}
-				return nil
-			})
-		})
-		if err != nil || records != 1 {
-			t.Errorf("%s: %d records, %v", kinds.Get(i).Name(), records, err)
-		}
-	}
-}
-
-// A release sees only the carrier of a record that it does not know. Its machines must not load the state without that record.
-func TestNoMachineLoadsACarrierAlone(t *testing.T) {
-	var seen statev1.Record
-	later := &statev1.Record{Kind: &statev1.Record_Memo{Memo: &statev1.SourceMemo{}}}
-	err := snapshot.Read(bytes.NewReader(asSent(t, later)), func(raw []byte) error {
-		return proto.Unmarshal(raw[:len(raw)-proto.Size(later)], &seen)
-	})
-	if err != nil || seen.GetKind() == nil {
-		t.Fatalf("the carrier is %v: %v", &seen, err)
-	}
-	dir, m, _ := small(t)
-	for shard, state := range statesOf(t, dir, m) {
-		var records []*statev1.Record
-		err := snapshot.Read(bytes.NewReader(state), func(raw []byte) error {
-			records = append(records, &statev1.Record{})
-			return proto.Unmarshal(raw, records[len(records)-1])
-		})
+		raw, err := snapshot.AppendRecord(slices.Clone(carrier), want)
 		if err != nil {
 			t.Fatal(err)
 		}
-		var machine interface{ Restore(io.Reader) error } = fsm.NewShard()
-		if shard == 0 {
-			machine = catalog.New()
-		}
-		if err := machine.Restore(bytes.NewReader(asSent(t, records...))); err != nil {
-			t.Fatal(err)
-		}
-		if machine.Restore(bytes.NewReader(asSent(t, append(records, &seen)...))) == nil {
-			t.Errorf("%s loads a carrier", groupName(shard))
+		err = snapshot.Decode(raw, func(got *statev1.Record) error {
+			if !proto.Equal(got, want) {
+				t.Errorf("%s: got %v, want %v", kinds.Get(i).Name(), got, want)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Errorf("%s: %v", kinds.Get(i).Name(), err)
 		}
 	}
 }
 
 // releasedDigest computes the digest of a state with one identifier as the command of a release does. It must not follow
-// changes of identifier.digest.
-func releasedDigest(t *testing.T, release oldschema.Release, state []byte) (d Digest) {
+// changes of identifier.digest. deadlineFields are the fields of a RuleDeadline that the release knows, or nil for all.
+func releasedDigest(t *testing.T, deadlineFields []protoreflect.FieldNumber, state []byte) (d Digest) {
 	t.Helper()
 	sum := sha256.New()
 	err := snapshot.Read(bytes.NewReader(state), func(raw []byte) error {
-		kind, encoded, err := release.Recode(raw)
-		if err != nil {
+		var r statev1.Record
+		if err := proto.Unmarshal(raw, &r); err != nil {
 			return err
 		}
-		if kind == "window" {
-			var r statev1.Record
-			if err := proto.Unmarshal(raw, &r); err != nil {
-				return err
+		for k, e := range r.GetWindow().GetEntries() {
+			r.GetWindow().Entries[k] = &statev1.SeenRecord{
+				RequestId: e.RequestId, Hash: e.Hash, At: e.At, Kind: e.Kind, Incarnation: e.Incarnation, Seq: e.Seq, FromState: e.FromState, Verdict: e.Verdict,
 			}
-			for k, e := range r.GetWindow().GetEntries() {
-				r.GetWindow().Entries[k] = &statev1.SeenRecord{
-					RequestId: e.RequestId, Hash: e.Hash, At: e.At, Kind: e.Kind, Incarnation: e.Incarnation, Seq: e.Seq, FromState: e.FromState, Verdict: e.Verdict,
-				}
-			}
-			encoded, err = proto.Marshal(&r)
 		}
+		if deadlineFields != nil {
+			for _, deadline := range r.GetInstance().GetRules().GetDeadlines() {
+				keepKnown(t, deadline, deadlineFields)
+			}
+		}
+		encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(&r)
 		sum.Write(binary.AppendUvarint(nil, uint64(len(encoded))))
 		sum.Write(encoded)
 		return err
@@ -152,15 +112,32 @@ func TestTheDigestsOfReleasedCommandsAreVerified(t *testing.T) {
 	if err := scan(bytes.NewReader(state), visitor{one: seen.add}); err != nil {
 		t.Fatal(err)
 	}
-	for _, release := range oldschema.Releases(t) {
-		m := &Manifest{Instances: 1, Digest: releasedDigest(t, release, state)}
+	for release, deadlineFields := range map[string][]protoreflect.FieldNumber{"v0.8.0": nil, "5a22e39": {1, 2, 3, 4, 5, 6, 7, 8, 520, 521}} {
+		m := &Manifest{Instances: 1, Digest: releasedDigest(t, deadlineFields, state)}
 		if !seen.fits(m) {
-			t.Errorf("verify would refuse the backups that the release of level %d takes. In InstanceRecord, HistoryRecord and all that they "+
-				"contain, give each new field a higher number than those in internal/testkit/oldschema/fields.txt", release.Level)
+			t.Errorf("verify would refuse the backups that %s has taken", release)
 		}
 		m.Digest[0]++
 		if seen.fits(m) {
 			t.Error("verify would accept a wrong digest")
 		}
 	}
+}
+
+// keepKnown turns the fields of m that are not among known into unknown fields.
+func keepKnown(t *testing.T, m proto.Message, known []protoreflect.FieldNumber) {
+	t.Helper()
+	own, later := m.ProtoReflect(), m.ProtoReflect().New()
+	own.Range(func(field protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		if !slices.Contains(known, field.Number()) {
+			later.Set(field, v)
+			own.Clear(field)
+		}
+		return true
+	})
+	unknown, err := proto.MarshalOptions{Deterministic: true}.Marshal(later.Interface())
+	if err != nil {
+		t.Fatal(err)
+	}
+	own.SetUnknown(unknown)
 }

@@ -125,7 +125,7 @@ type Specification struct {
 	// Rules are in the order of their declaration.
 	Rules []Rule
 	// RulePolicy is on_error.rule, for steps that break a rule and for deadlines of rules that pass. The default is reject, which
-	// Normalize writes as 0. It is no field of Policy, whose values released programs compare.
+	// Normalize writes as 0.
 	RulePolicy typesv1.ErrorAction
 	// Stays are the actions that keep the state. Normalize puts their loops at the end of Transitions. With parts, each part has
 	// its own.

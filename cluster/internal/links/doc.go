@@ -15,7 +15,7 @@
 //
 // Silence alone moves no leadership and ends no readiness: it may mean that the others are down, or that this node is
 // slow. Each needs a statement of a node that runs, repeated for several rounds in a row. Rounds are counted instead of time,
-// so a process that was paused loses one round. A release without this package states nothing, and is no relay.
+// so a process that was paused loses one round.
 //
 // The catalog's leader is always ready as far as this package is concerned, and without such a leader every node is. So
 // the nodes never leave a load balancer all together. Only a check that asks for it fails on silence; see Watch.InMinority.

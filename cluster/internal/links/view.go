@@ -19,7 +19,7 @@ const (
 type response struct {
 	// direct is set if the direct call succeeded, and relayed if only the call through the relay did.
 	direct, relayed bool
-	// said is nil if the peer did not respond, or runs an earlier release.
+	// said is nil if the peer did not respond.
 	said *peerv1.Links
 	// called is set if the peer has recently called this node.
 	called bool

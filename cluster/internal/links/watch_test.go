@@ -22,8 +22,8 @@ const every = time.Second
 type cluster struct {
 	ids     []string
 	watches map[string]*Watch
-	// old has the nodes of a release without links, and shardLeaders those that lead a shard.
-	old, shardLeaders string
+	// shardLeaders has the nodes that lead a shard.
+	shardLeaders string
 
 	mu sync.Mutex // guards the fields below
 	// blocked has pairs such as "ab": a cannot call b.
@@ -34,9 +34,9 @@ type cluster struct {
 	handOvers int
 }
 
-func start(t *testing.T, nodes, old, shardLeaders string) *cluster {
+func start(t *testing.T, nodes, shardLeaders string) *cluster {
 	c := &cluster{
-		ids: strings.Split(nodes, ""), old: old, shardLeaders: shardLeaders, leader: "a",
+		ids: strings.Split(nodes, ""), shardLeaders: shardLeaders, leader: "a",
 		watches: map[string]*Watch{}, relays: map[string]map[string]string{},
 	}
 	for _, id := range c.ids {
@@ -45,9 +45,6 @@ func start(t *testing.T, nodes, old, shardLeaders string) *cluster {
 	var work sync.WaitGroup
 	t.Cleanup(work.Wait)
 	for i, id := range c.ids {
-		if strings.Contains(old, id) {
-			continue
-		}
 		work.Go(func() {
 			time.Sleep(time.Duration(i) * every / 7) // the rounds of real nodes do not begin together
 			c.watches[id].Run(t.Context())
@@ -93,11 +90,8 @@ func (c *cluster) call(from, to string, relayed bool) (*peerv1.Links, error) {
 	c.mu.Lock()
 	reaches := c.reachesLocked(from, to, relayed)
 	c.mu.Unlock()
-	switch {
-	case !reaches:
+	if !reaches {
 		return nil, errors.New("blocked")
-	case strings.Contains(c.old, to):
-		return nil, nil
 	}
 	return c.watches[to].Respond(from), nil
 }
@@ -154,25 +148,22 @@ const untouched = "relays= unready= unfit= leaves=false"
 
 // The node a leads the catalog.
 func TestDecisions(t *testing.T) {
-	for _, tc := range []struct{ name, nodes, old, shardLeaders, blocked, want string }{
-		{"no firewall", "abc", "", "", "", untouched},
-		{"nobody can call the leader", "abc", "", "", "ba ca", "relays= unready= unfit=a leaves=true"},
-		{"nobody can call a follower", "abc", "", "", "ab cb", "relays= unready=b unfit=b leaves=false"},
-		{"a follower can call nobody", "abc", "", "", "ba bc", "relays= unready=b unfit=b leaves=false"},
-		{"two followers can call nobody", "abc", "", "", "ba bc ca cb", "relays= unready=bc unfit=abc leaves=true"},
-		{"two cannot talk", "abc", "", "", "ab ba", "relays=acb,bca unready= unfit= leaves=false"},
-		{"one direction", "abc", "", "", "ba", "relays=bca unready= unfit= leaves=false"},
-		{"a node is down", "abc", "", "c", "ac bc ca cb", "relays= unready= unfit=c leaves=false"},
-		{"one of two cannot call", "ab", "", "", "ba", "relays= unready=b unfit=b leaves=false"},
-		{"an old release is no relay", "abc", "c", "", "ba", "relays= unready=b unfit= leaves=false"},
-		{"an old release can be reached by relay", "abc", "a", "", "ba", "relays=bca unready= unfit= leaves=false"},
-		{"nobody can call an old leader", "abc", "a", "", "ba ca", "relays= unready= unfit= leaves=false"},
-		{"nobody reaches a shard's leader", "abcd", "", "d", "ba ad da bd db cd dc", "relays=bca unready= unfit=d leaves=false"},
-		{"only the catalog's leader reaches a shard's leader", "abcd", "", "d", "ba bd cd", "relays=bca,cad unready=b unfit= leaves=false"},
+	for _, tc := range []struct{ name, nodes, shardLeaders, blocked, want string }{
+		{"no firewall", "abc", "", "", untouched},
+		{"nobody can call the leader", "abc", "", "ba ca", "relays= unready= unfit=a leaves=true"},
+		{"nobody can call a follower", "abc", "", "ab cb", "relays= unready=b unfit=b leaves=false"},
+		{"a follower can call nobody", "abc", "", "ba bc", "relays= unready=b unfit=b leaves=false"},
+		{"two followers can call nobody", "abc", "", "ba bc ca cb", "relays= unready=bc unfit=abc leaves=true"},
+		{"two cannot talk", "abc", "", "ab ba", "relays=acb,bca unready= unfit= leaves=false"},
+		{"one direction", "abc", "", "ba", "relays=bca unready= unfit= leaves=false"},
+		{"a node is down", "abc", "c", "ac bc ca cb", "relays= unready= unfit=c leaves=false"},
+		{"one of two cannot call", "ab", "", "ba", "relays= unready=b unfit=b leaves=false"},
+		{"nobody reaches a shard's leader", "abcd", "d", "ba ad da bd db cd dc", "relays=bca unready= unfit=d leaves=false"},
+		{"only the catalog's leader reaches a shard's leader", "abcd", "d", "ba bd cd", "relays=bca,cad unready=b unfit= leaves=false"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := start(t, tc.nodes, tc.old, tc.shardLeaders)
+				c := start(t, tc.nodes, tc.shardLeaders)
 				c.block(tc.blocked)
 				time.Sleep(10 * every)
 				if got := c.describe(t.Context()); got != tc.want {
@@ -192,7 +183,7 @@ func TestDecisions(t *testing.T) {
 func TestShortFaultsCostNothing(t *testing.T) {
 	for _, blocked := range []string{"ba ca", "ab cb", "ba bc"} {
 		synctest.Test(t, func(t *testing.T) {
-			c := start(t, "abc", "", "abc")
+			c := start(t, "abc", "abc")
 			for round := range 50 {
 				c.block("")
 				if round%5 < 3 {
@@ -209,7 +200,7 @@ func TestShortFaultsCostNothing(t *testing.T) {
 
 func TestARelayOutlastsOneBadRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, "abc", "", "")
+		c := start(t, "abc", "")
 		c.block("ba")
 		time.Sleep(5 * every)
 		c.block("ba bc")
@@ -226,7 +217,7 @@ func TestARelayOutlastsOneBadRound(t *testing.T) {
 
 func TestANodeMayLeadAsSoonAsItsPeersAreBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, "abc", "", "")
+		c := start(t, "abc", "")
 		c.block("ba bc")
 		time.Sleep(10 * every)
 		c.block("")
@@ -238,7 +229,7 @@ func TestANodeMayLeadAsSoonAsItsPeersAreBack(t *testing.T) {
 
 func TestAPanicOfMayLeadReachesItsCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, "abc", "", "")
+		c := start(t, "abc", "")
 		c.block("ba bc")
 		time.Sleep(10 * every)
 		node := c.node("b")
@@ -253,7 +244,7 @@ func TestAPanicOfMayLeadReachesItsCaller(t *testing.T) {
 
 func TestFailedHandOversBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, "abc", "", "")
+		c := start(t, "abc", "")
 		c.block("ba ca")
 		time.Sleep(100 * every)
 		c.mu.Lock()

@@ -159,7 +159,7 @@ func (w *Walk) Token() string {
 	switch p := w.place; {
 	case w.Done():
 		return ""
-	case w.unsplit && p.pieces[0].slots == w.shards[p.shard-1]: // nodes of earlier releases read this form too
+	case w.unsplit && p.pieces[0].slots == w.shards[p.shard-1]: // the short form
 		return shardToken(p.shard, w.After())
 	}
 	return w.place.token()

@@ -79,8 +79,8 @@ func TestAWalkMeetsEachInstanceOnce(t *testing.T) {
 	})
 }
 
-// TestTokensOfEarlierReleases: they hold for all slots that the shard was formed with, and a cluster without splits makes no others.
-func TestTokensOfEarlierReleases(t *testing.T) {
+// TestShortTokens: they hold for all slots that the shard was formed with, and a cluster without splits makes no others.
+func TestShortTokens(t *testing.T) {
 	const released = "AAAAAm8tNw" // shard 2, after "o-7"
 	layout := formedLayout(2)
 	want := walkPiece{Part{2, layout.Slots[1]}, "o-7"}
@@ -91,7 +91,7 @@ func TestTokensOfEarlierReleases(t *testing.T) {
 		splitOnce(&layout)
 	}
 	if w := walkAt(layout, shardToken(3, "")); w != nil {
-		t.Errorf("no earlier release has had shard 3: %+v", w)
+		t.Errorf("the cluster was not formed with shard 3: %+v", w)
 	}
 }
 

@@ -9,9 +9,7 @@ import (
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/callctx"
-	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard/store"
 )
@@ -287,9 +285,6 @@ func (f *shardFollower) readFrom(ctx context.Context, to string, sources int) (*
 	})
 	if err != nil {
 		return nil, err
-	}
-	if resp.GetReports() == nil {
-		return nil, refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "node %s cannot send reports: it runs an older release", to)
 	}
 	return resp.GetReports(), nil
 }

@@ -2,10 +2,8 @@ package api
 
 import (
 	"cmp"
-	"math"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
@@ -20,17 +18,9 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Deviations returns the deviations of a shard that a request asks for, in its order. It does not apply the limit:
-// a deviation that is rare here may be frequent on other shards. Nor does it know which ones are reviewed.
-func Deviations(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1.DeviationInfo {
-	req = proto.CloneOf(cmp.Or(req, &spexv1.ListDeviationsRequest{}))
-	req.OnlyList = false
-	list, _ := SomeDeviations(machine, req, math.MaxInt, func(fsm.DeviationCount) {})
-	return list
-}
-
-// SomeDeviations is Deviations, but returns no more than most; cut is set if there are more. It also leaves out the deviations
-// that a request for only the list cannot show. It passes both to leftOut, which must call no machine.
+// SomeDeviations returns the deviations of a shard that a request asks for, in its order. It does not apply the limit: a deviation
+// that is rare here may be frequent on other shards. But it returns no more than most; cut is set if there are more. It also leaves out the
+// deviations that a request for only the list cannot show. It passes both to leftOut, which must call no machine.
 func SomeDeviations(state *fsm.Shard, req *spexv1.ListDeviationsRequest, most int, leftOut func(fsm.DeviationCount)) (list []*spexv1.DeviationInfo, cut bool) {
 	views, cut := state.SelectDeviations(fsm.DeviationSelection{
 		Namespace: req.GetNamespace(), Spec: req.GetSpec(), Most: most,
@@ -47,9 +37,7 @@ func SomeDeviations(state *fsm.Shard, req *spexv1.ListDeviationsRequest, most in
 	for _, d := range views {
 		list = append(list, Deviation(d))
 		list[len(list)-1].Course = triage.Spread(*d.Course, req.GetPeriods())
-		if req.GetPeriods() != nil { // a node asks
-			list[len(list)-1].LastHappenedTime = timeOf(d.LastHappened)
-		}
+		list[len(list)-1].LastHappenedTime = timeOf(d.LastHappened)
 	}
 	if req.GetOccurrences() > 0 {
 		addOccurrences(state, req, slices.DeleteFunc(slices.Clone(list), func(d *spexv1.DeviationInfo) bool {
@@ -136,7 +124,7 @@ func addOccurrences(state *fsm.Shard, req *spexv1.ListDeviationsRequest, list []
 	}
 	// A shard that a split has made passes on the withdrawals whose findings its parent has. MergeDeviations applies them.
 	for _, r := range withdrawals {
-		if d := known[keyOfReport(r)]; state.Origin() != nil && req.GetPeriods() != nil && len(d.Occurrences) < int(req.GetOccurrences())+maxWithdrawals {
+		if d := known[keyOfReport(r)]; state.Origin() != nil && len(d.Occurrences) < int(req.GetOccurrences())+maxWithdrawals {
 			d.Occurrences = append(d.Occurrences, &spexv1.Occurrence{Instance: r.GetStep().GetKey().GetId(), Seq: r.GetStep().GetSeq(), Time: timestampOf(r.GetTime()), Withdrawn: true})
 		}
 	}
@@ -172,18 +160,16 @@ func countPeriod(series []uint32, period uint32) []uint32 {
 	return append(series, period, 1)
 }
 
-// MergeDeviations adds up what several shards have of the deviations that a request asks for. Nodes of earlier
-// releases return deviations that the request does not ask for.
+// MergeDeviations adds up what several shards have of the deviations that a request asks for.
 func MergeDeviations(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest) []*spexv1.DeviationInfo {
 	var list []*spexv1.DeviationInfo
 	merged := map[deviationKey]*spexv1.DeviationInfo{}
 	for _, answer := range answers {
 		for _, d := range answer.GetDeviations() {
 			key := keyOf(d)
-			switch old := merged[key]; {
-			case old != nil:
+			if old := merged[key]; old != nil {
 				triage.Add(old, d, int(req.GetOccurrences())+2*maxWithdrawals)
-			case asked(req, key.version, key.transition):
+			} else {
 				merged[key] = d
 				list = append(list, d)
 			}

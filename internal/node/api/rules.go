@@ -47,7 +47,7 @@ func Rules(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1.Rule
 	if len(known) == 0 {
 		return nil
 	}
-	if req.GetOnlyList() && req.GetPeriods() != nil { // without periods, a node of an earlier release asks
+	if req.GetOnlyList() {
 		return sortedRules(known, req)
 	}
 	unmatched := addFindings(machine, req, known)

@@ -57,7 +57,7 @@ func WorthOutlining(shard *fsm.Shard, catalog *catalog.Catalog, req *spexv1.List
 
 // onlyCounts reports whether a request is that of Service.Count.
 func onlyCounts(req *spexv1.ListDeviationsRequest) bool {
-	return req.GetPeriods() != nil && req.GetPeriods().GetCount() == 0
+	return req.GetPeriods().GetCount() == 0
 }
 
 // outlineSteps is api.SomeDeviations for outlines, in no order.

@@ -105,13 +105,6 @@ func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest, 
 	f.KnowsDoubts = len(got.Failures) == 0
 	for _, a := range answers {
 		f.Accounts = append(f.Accounts, a.GetAccounts()...)
-		hasOverdue := slices.ContainsFunc(a.GetChecked(), func(c *spexv1.Checked) bool { return len(c.GetOverdue()) > 0 })
-		if hasOverdue && !triage.HasDoubts(a) { // these instances may lack their findings
-			f.BlindSpots = append(f.BlindSpots, &spexv1.BlindSpot{Kind: triage.Upgrade})
-		}
-		if a.GetSummary() == nil {
-			f.TakeEarlier(a.GetRules())
-		}
 		if a.GetTruncated() || a.GetListTruncated() {
 			resp.Truncated, f.BlindSpots = true, append(f.BlindSpots, &spexv1.BlindSpot{Kind: triage.Truncated})
 		}

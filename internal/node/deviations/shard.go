@@ -44,12 +44,9 @@ func (r reader) read(catalog *catalog.Catalog, most int, now time.Time) *spexv1.
 	} else {
 		resp.Deviations, resp.Truncated = api.SomeDeviations(shard, req, most, leftOut.count)
 	}
-	if req.GetPeriods() == nil { // a node of an earlier release asks
-		return resp
-	}
 	r.checked = map[string]*spexv1.Checked{}
 	r.tallied = map[ledger.Key]stepCount{}
-	resp.Summary = &spexv1.DeviationSummary{}                               // tells this response from that of an earlier release
+	resp.Summary = &spexv1.DeviationSummary{}                               // a node of v0.8.0 reads no parts without it
 	if req.GetWithDue() && shard.Unreported(now, horizonOf(catalog, req)) { // before the ledger, which has all that is not due
 		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.Due})
 	}

@@ -37,8 +37,8 @@ func Marker(applied uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte(markerMagic), applied)
 }
 
-// Marker returns the marker for the present state. It returns nil below feature.Disk: a release that may still come
-// back, or that other replicas run, needs full snapshots.
+// Marker returns the marker for the present state. It returns nil while the shard is below feature.Disk, where its
+// snapshots are full ones.
 func (m *Machine) Marker() []byte {
 	if m.shard.Level() < feature.Disk {
 		return nil

@@ -17,6 +17,15 @@ import (
 // Read passes the snapshot of a shard to send, in pieces.
 type Read func(shard uint32, send func([]byte) error) error
 
+// Send sends the state of one shard, or of the catalog. send may keep the pieces.
+func Send(shard uint32, read Read, send func([]byte) error) error {
+	out := snapshot.NewWriter(pieces(send))
+	if _, err := read.copy(shard, out); err != nil {
+		return err
+	}
+	return out.Close()
+}
+
 // Join sends a state with the slots that a shard had when its cluster began. It is framed as one snapshot, and has the records
 // of each shard that has some of these slots now, after that shard's header. send may keep the pieces.
 //
@@ -52,7 +61,7 @@ func Empty(restore *statev1.Restore, send func([]byte) error) error {
 	return err
 }
 
-// copy adds the records of a shard to out, the later kinds with a carrier, and returns its header. That is nil for the catalog.
+// copy adds the records of a shard to out, and returns its header. That is nil for the catalog.
 func (read Read) copy(shard uint32, out *snapshot.Writer) (header *statev1.ShardHeader, err error) {
 	r, w := io.Pipe()
 	var unsent, damaged error
@@ -67,7 +76,7 @@ func (read Read) copy(shard uint32, out *snapshot.Writer) (header *statev1.Shard
 					return err
 				}
 			}
-			unsent = out.Record(carried(raw))
+			unsent = out.Record(raw)
 			return unsent
 		})
 		_ = r.CloseWithError(damaged)

@@ -1,5 +1,4 @@
-// Package shardparts says which slots the snapshot of a shard has, and joins the snapshots of several shards into one state. It
-// sends states in a form that the backup commands of earlier releases can store.
+// Package shardparts says which slots the snapshot of a shard has, and joins the snapshots of several shards into one state.
 //
 // A shard keeps its first slot for life, and a split gives its last slots to a new one. So whoever begins at slot 0, and
 // always reads next the shard that begins where the last snapshot ended, gets each slot exactly once, whatever splits

@@ -140,7 +140,7 @@ var guides = map[string]guide{
 	Upgrade: {
 		task: taskWait, group: groupCluster,
 		title: "an upgrade is not finished", clause: "timeouts and lost steps may be missing until the upgrade is finished",
-		advice: "Upgrade all nodes, and see 'spex cluster upgrade'.", more: "Until then, the list may lack timeouts and lost steps.",
+		advice: "Try again in a moment, and see 'spex cluster upgrade'.", more: "Until then, the list may lack timeouts and lost steps.",
 	},
 	LogAhead: {
 		task: taskWait, group: groupCluster,

@@ -91,11 +91,7 @@ func (f ListInput) sumChecked() []*spexv1.Checked {
 		}
 		sum.Steps, sum.Instances, sum.Pending, sum.Held = sum.Steps+c.Steps, sum.Instances+c.Instances, sum.Pending+c.Pending, sum.Held+c.Held
 		sum.Existing += c.Existing
-		if c.Steps > 0 && c.Beginnings == nil { // a shard on an older Spex release does not count beginnings
-			sum.Beginnings = nil
-		} else if sum.Beginnings != nil {
-			*sum.Beginnings += c.GetBeginnings()
-		}
+		*sum.Beginnings += c.GetBeginnings()
 		sum.WithdrawnSteps, sum.WithdrawnInstances = sum.WithdrawnSteps+c.WithdrawnSteps, sum.WithdrawnInstances+c.WithdrawnInstances
 		if c.SettledUntil != nil && (sum.SettledUntil == nil || nanos(c.SettledUntil) < nanos(sum.SettledUntil)) {
 			sum.SettledUntil = c.SettledUntil
@@ -111,9 +107,8 @@ func (f ListInput) sumChecked() []*spexv1.Checked {
 	for _, sum := range sums {
 		sum.Steps -= min(sum.Steps, sum.WithdrawnSteps)
 		sum.Instances -= min(sum.Instances, sum.WithdrawnInstances)
-		if sum.Beginnings != nil { // a request with a time range gets no withdrawn steps
-			*sum.Beginnings -= min(*sum.Beginnings, sum.WithdrawnInstances, sum.WithdrawnSteps)
-		}
+		// A request with a time range gets no withdrawn steps.
+		*sum.Beginnings -= min(*sum.Beginnings, sum.WithdrawnInstances, sum.WithdrawnSteps)
 		sum.WithdrawnSteps, sum.WithdrawnInstances = 0, 0
 		sum.Instances = max(sum.Instances, sum.Existing) // an adopted instance has no initialisation
 	}
@@ -137,7 +132,7 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 		add(OldCatalog, "", 0, "The newest specifications and states of deviations could not be read: see 'spex cluster status'.")
 	}
 	if f.Uncounted || slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Upgrade }) {
-		add(Upgrade, "", 0, "Timeouts and lost steps may be missing until all servers are upgraded: see 'spex cluster upgrade'.")
+		add(Upgrade, "", 0, "Timeouts and lost steps may be missing until all shards have finished the upgrade: see 'spex cluster upgrade'.")
 	}
 	logAhead := slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == LogAhead })
 	if logAhead && f.hasDeadlines() { // in place of Due, for which a gate would wait in vain

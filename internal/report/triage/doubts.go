@@ -39,7 +39,7 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 		}
 		return found[name]
 	}
-	part(stillUnchecked, "", "", "") // always present, so that HasDoubts can tell "none" from "not sent"
+	part(stillUnchecked, "", "", "") // always present: without it, a node of v0.8.0 reports an unfinished upgrade
 	for _, d := range doubts {
 		doubt := func(kind, rule string, certain bool) {
 			switch {
@@ -85,12 +85,6 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 		}
 	}
 	return parts
-}
-
-// HasDoubts reports whether the response of a shard says which instances are still unchecked, in the parts that DoubtParts makes. A shard
-// on an older Spex release does not send them.
-func HasDoubts(resp *spexv1.ListDeviationsResponse) bool {
-	return slices.ContainsFunc(resp.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return b.GetKind() == stillUnchecked })
 }
 
 // uncheckedCount counts the instances that a blind spot is certainly still about (instances), and those that it may be about (unknown).

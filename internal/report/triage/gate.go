@@ -189,15 +189,10 @@ func (s Scope) Checked(list *spexv1.ListDeviationsResponse) []*spexv1.Checked {
 	})
 }
 
-// Transitions counts the checked steps other than beginnings. An older Spex release does not count beginnings; then the number of instances
-// is used instead, which is exact unless instances were adopted.
+// Transitions counts the checked steps other than beginnings.
 func Transitions(checked ...*spexv1.Checked) (n uint64) {
 	for _, c := range checked {
-		begun := c.GetInstances()
-		if c.Beginnings != nil {
-			begun = c.GetBeginnings()
-		}
-		n += c.GetSteps() - min(c.GetSteps(), begun)
+		n += c.GetSteps() - min(c.GetSteps(), c.GetBeginnings())
 	}
 	return n
 }

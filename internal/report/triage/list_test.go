@@ -37,7 +37,7 @@ func newWorld() *world {
 	w.Specs = map[string]Spec{"order": {
 		Versions: []*Version{{Number: 1, Definition: w.def, Applied: at(0).AsTime()}}, Decision: func(string) *statev1.Decision { return w.decision },
 	}}
-	w.Checked = []*spexv1.Checked{{Spec: "order", Steps: 1200, Instances: 300, LastStepTime: at(11)}, {Spec: "order", Steps: 4, Instances: 10}}
+	w.Checked = []*spexv1.Checked{{Spec: "order", Steps: 1200, Instances: 300, Beginnings: new(uint64(300)), LastStepTime: at(11)}, {Spec: "order", Steps: 4, Instances: 10, Beginnings: new(uint64(10))}}
 	w.Rules = []*spexv1.RuleInfo{{Spec: "order", SpecVersion: 1, Rule: w.def.Rules[0], Counts: &typesv1.RuleCounts{Passed: 22}}}
 	return w
 }

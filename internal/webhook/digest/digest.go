@@ -244,7 +244,7 @@ func kindOf(r *spexv1.Report) string {
 	case r.GetKind() == typesv1.ReportKind_REPORT_KIND_TIMEOUT:
 		return Timeout
 	case r.GetKind() == typesv1.ReportKind_REPORT_KIND_LOST_STEP:
-		// Reports have a reason once all nodes know this kind. An older sender would call such a topic a deviation.
+		// A report that was stored at an early feature level has no reason.
 		if r.GetLossReason() == typesv1.LossReason_LOSS_REASON_UNSPECIFIED {
 			return ""
 		}

@@ -39,7 +39,7 @@ func TestAServiceMustRunAtTheEnd(t *testing.T) {
 func TestBeginningsAreNoCheckedSteps(t *testing.T) {
 	key := specName{"shop", "order"}
 	with := func(steps, instances uint64) *standing {
-		return &standing{specs: []specName{key}, lists: map[specName]*spexv1.ListDeviationsResponse{key: {Checked: []*spexv1.Checked{{Steps: steps, Instances: instances}}}}}
+		return &standing{specs: []specName{key}, lists: map[specName]*spexv1.ListDeviationsResponse{key: {Checked: []*spexv1.Checked{{Steps: steps, Instances: instances, Beginnings: &instances}}}}}
 	}
 	for steps, want := range map[uint64]uint64{12: 0, 13: 0, 14: 1} {
 		if _, got := with(steps, 8).since(with(10, 5)); got != want {
