@@ -80,13 +80,3 @@ func (n *Node) GetModel(ctx context.Context, namespace, name string, version uin
 	resp, err := n.ReadModel(ctx, &spexv1.GetModelRequest{Namespace: namespace, Spec: name, SpecVersion: version})
 	return resp.GetInfo(), resp.GetTransitions(), err
 }
-
-// ImportModel adds transitions to a model; see TakeModel.
-func (n *Node) ImportModel(ctx context.Context, namespace, name string, learning bool, transitions []*typesv1.Transition) (*spexv1.ImportModelResponse, error) {
-	return n.TakeModel(ctx, &spexv1.ImportModelRequest{Namespace: namespace, Spec: name, Learning: learning, Transitions: transitions})
-}
-
-// ReplaceModel replaces the transitions of a model; see TakeModel.
-func (n *Node) ReplaceModel(ctx context.Context, namespace, name string, learning bool, transitions []*typesv1.Transition) (*spexv1.ImportModelResponse, error) {
-	return n.TakeModel(ctx, &spexv1.ImportModelRequest{Namespace: namespace, Spec: name, Learning: learning, Transitions: transitions, Mode: spexv1.ImportMode_IMPORT_MODE_REPLACE})
-}

@@ -7,7 +7,6 @@ import (
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/cluster/internal/placer"
 	"github.com/spexio/spex/cluster/internal/plan"
-	"github.com/spexio/spex/fsm/catalog"
 )
 
 // Defaults and bounds of the settings of placement.
@@ -18,10 +17,6 @@ const (
 	DefaultStabilise = 10 * time.Second
 	// DefaultPlaceConcurrent is how many groups may change at the same time.
 	DefaultPlaceConcurrent = 4
-	// DefaultDeadAfter, MinDeadAfter and MaxDeadAfter are described in package fsm.
-	DefaultDeadAfter = catalog.DefaultDeadAfter
-	MinDeadAfter     = catalog.MinDeadAfter
-	MaxDeadAfter     = catalog.MaxDeadAfter
 )
 
 // PlacementTiming is how fast placement works. The zero value of a field means its default.

@@ -256,10 +256,7 @@ func (t copyTransport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress
 // measure returns the size of the snapshot in a request, and the disk space that the follower needs: it stores the snapshot, and
 // then makes its state of it.
 func (c *copies) measure(req *raft.InstallSnapshotRequest) (size int64, need uint64) {
-	state := c.cfg.Stores.State.Bytes()
-	if s, ok := c.cfg.Stores.State.(splitState); ok {
-		state = s.OwnBytes()
-	}
+	state := c.cfg.Stores.State.OwnBytes()
 	if size = req.Size; size == UnknownSize {
 		size = int64(copyBytes(uint64(state)))
 	}

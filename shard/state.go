@@ -26,15 +26,11 @@ type DiskState interface {
 	Marker() []byte
 	// Bytes returns the size of the state on disk.
 	Bytes() int64
+	// OwnBytes estimates that size without the data that a split has given to another shard.
+	OwnBytes() int64
 	// Err returns an error once the state is found damaged, and Failed is closed then. The group halts.
 	Err() error
 	Failed() <-chan struct{}
-}
-
-// splitState is a DiskState that may still hold data which a split has given to another shard.
-type splitState interface {
-	// OwnBytes estimates the size on disk without that data.
-	OwnBytes() int64
 }
 
 // position is how far Raft has handed its log to the adapter.

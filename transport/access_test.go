@@ -47,6 +47,8 @@ func (k *knownHolders) Holder(id string) (auth.Holder, bool) {
 	return h, ok
 }
 
+func (k *knownHolders) CheckLoaded() error { return nil }
+
 func (k *knownHolders) Refresh(context.Context) error { return nil }
 
 func (k *knownHolders) CatalogChanged() <-chan struct{} {

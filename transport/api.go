@@ -12,9 +12,12 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	"github.com/spexio/spex/internal/auth/guard"
+	"github.com/spexio/spex/internal/node/accounts"
+	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/wire/capacity"
 	"github.com/spexio/spex/internal/wire/frames"
 	"github.com/spexio/spex/internal/wire/protocol"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -39,6 +42,23 @@ type Backend interface {
 	// the later ones of that instance are not applied and get an error with NotApplied. Instances
 	// do not affect each other. A result may leave its request_id empty.
 	Transitions(ctx context.Context, steps []*spexv1.TransitionRequest) []*spexv1.TransitionResult
+	// TakeSteps is Transitions, but passes steps to ready as soon as their outcomes are known. It reports whether any step went to
+	// another node.
+	TakeSteps(ctx context.Context, steps []*batch.Step, ready batch.Ready) (forwarded bool)
+	// FlushSteps has the deferred steps of some instances proposed at once.
+	FlushSteps(ctx context.Context, req *spexv1.FlushStepsRequest) error
+	// Routes returns the leaders of the shards, or nil while the node does not know them.
+	Routes() *spexv1.Routes
+	// RoutesChanged returns a channel that is closed when the routes may have changed.
+	RoutesChanged() <-chan struct{}
+
+	// CountRefusal counts a step that no shard will see, and CountDropped the steps that a client has given up.
+	CountRefusal(ctx context.Context, r accounts.Refusal)
+	CountDropped(ctx context.Context, dropped *spexv1.DroppedSteps) error
+	// MarkMissing marks the instances that lack a step. ConfirmMissing also tells whether the marks are stored.
+	MarkMissing(ctx context.Context, marks []*statev1.RefuseStep)
+	ConfirmMissing(ctx context.Context, marks []*statev1.RefuseStep) error
+
 	GetInstance(ctx context.Context, req *spexv1.GetInstanceRequest) (*spexv1.GetInstanceResponse, error)
 	GetHistory(ctx context.Context, req *spexv1.GetHistoryRequest) (*spexv1.GetHistoryResponse, error)
 	ListInstances(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error)
@@ -46,6 +66,14 @@ type Backend interface {
 	// DeleteMatching receives a request whose field Where is not empty. Like ListInstances, it
 	// compiles the expression in this field itself.
 	DeleteMatching(ctx context.Context, req *spexv1.DeleteMatchingRequest) (*spexv1.DeleteMatchingResponse, error)
+	CountInstances(ctx context.Context, req *spexv1.CountInstancesRequest) (*spexv1.CountInstancesResponse, error)
+	EraseInstances(ctx context.Context, req *spexv1.EraseInstancesRequest) (*spexv1.EraseInstancesResponse, error)
+	GetErasure(ctx context.Context, req *spexv1.GetErasureRequest) (*spexv1.GetErasureResponse, error)
+
+	SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error)
+	SetMemo(ctx context.Context, req *spexv1.SetMemoRequest) (*spexv1.SetMemoResponse, error)
+	ListMemos(ctx context.Context, req *spexv1.ListMemosRequest) (*spexv1.ListMemosResponse, error)
+	MarkLostCommits(ctx context.Context, req *spexv1.MarkLostCommitsRequest) (*spexv1.MarkLostCommitsResponse, error)
 
 	// ApplySpecification receives a specification that spec.FromProto accepts, in canonical form.
 	ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error)
@@ -54,6 +82,10 @@ type Backend interface {
 	GetSpecification(ctx context.Context, namespace, name string, version uint64) (*typesv1.Specification, uint64, error)
 	ListSpecifications(ctx context.Context, req *spexv1.ListSpecificationsRequest) (*spexv1.ListSpecificationsResponse, error)
 	DeleteSpecification(ctx context.Context, req *spexv1.DeleteSpecificationRequest) (*spexv1.DeleteSpecificationResponse, error)
+	// TrySpecification gets the document of the request compiled.
+	TrySpecification(ctx context.Context, req *spexv1.TrySpecificationRequest, s *typesv1.Specification) (*spexv1.TrySpecificationResponse, error)
+	MigrateInstances(ctx context.Context, req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error)
+	ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRequest, s *typesv1.Specification) (*spexv1.ChangeRolloutResponse, error)
 
 	ListModels(ctx context.Context, req *spexv1.ListModelsRequest) (*spexv1.ListModelsResponse, error)
 	// ReadModel returns the whole model of a version of a specification, where 0 means the newest.
@@ -70,6 +102,11 @@ type Backend interface {
 	AcceptDeviations(ctx context.Context, req *spexv1.AcceptDeviationsRequest) (*spexv1.AcceptDeviationsResponse, error)
 	RejectDeviations(ctx context.Context, req *spexv1.RejectDeviationsRequest) (*spexv1.RejectDeviationsResponse, error)
 	ListModelHistory(ctx context.Context, req *spexv1.ListModelHistoryRequest) (*spexv1.ListModelHistoryResponse, error)
+	MarkDeviations(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error)
+	// ListNamespaces lists all of them, whoever asks.
+	ListNamespaces(ctx context.Context, req *spexv1.ListNamespacesRequest) (*spexv1.ListNamespacesResponse, error)
+	Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error)
+	ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest) (*spexv1.ListAffectedResponse, error)
 
 	// Watch sends the reports of all shards until ctx ends or send fails, and
 	// returns why. It must not call send concurrently.
@@ -79,6 +116,8 @@ type Backend interface {
 	Settings(ctx context.Context, req *spexv1.GetSettingsRequest) (*spexv1.GetSettingsResponse, error)
 	// ChangeSettings receives at least one setting, and all are within their bounds.
 	ChangeSettings(ctx context.Context, req *spexv1.ChangeSettingsRequest) (*spexv1.ChangeSettingsResponse, error)
+	GetShards(ctx context.Context, req *spexv1.GetShardsRequest) (*spexv1.GetShardsResponse, error)
+	SetShards(ctx context.Context, req *spexv1.SetShardsRequest) (*spexv1.SetShardsResponse, error)
 	GetPlan(ctx context.Context, req *spexv1.GetPlanRequest) (*spexv1.GetPlanResponse, error)
 	// SetNodeState receives the name of a node, and a valid state.
 	SetNodeState(ctx context.Context, req *spexv1.SetNodeStateRequest) (*spexv1.SetNodeStateResponse, error)
@@ -96,6 +135,8 @@ type Backend interface {
 	RevokeToken(ctx context.Context, req *spexv1.RevokeTokenRequest) (*spexv1.RevokeTokenResponse, error)
 	ListChanges(ctx context.Context, req *spexv1.ListChangesRequest) (*spexv1.ListChangesResponse, error)
 	Backups
+	// Now returns the time of the cluster's clock.
+	Now() time.Time
 	// Version returns the release of this node. It does no I/O.
 	Version() *spexv1.GetVersionResponse
 }
@@ -275,35 +316,17 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	spexv1.RegisterWatchServiceServer(server, &watchServer{api: s})
 	spexv1.RegisterAccessServiceServer(server, s)
 	spexv1.RegisterBackupServiceServer(server, &backupServer{backend: backend})
-	if migrations, ok := backend.(Migrations); ok {
-		spexv1.RegisterMigrationServiceServer(server, &migrationServer{backend: migrations})
-	}
-	if changer, ok := backend.(rollouts); ok {
-		spexv1.RegisterRolloutServiceServer(server, &rolloutServer{backend: changer})
-	}
-	if shards, ok := backend.(Shards); ok {
-		spexv1.RegisterShardServiceServer(server, &shardServer{backend: shards})
-	}
-	if counts, ok := backend.(Counts); ok {
-		spexv1.RegisterCountServiceServer(server, &countServer{backend: counts})
-	}
-	if triage, ok := backend.(Triage); ok {
-		both := &triageServer{backend: triage}
-		spexv1.RegisterTriageServiceServer(server, both)
-		spexv1.RegisterNamespaceServiceServer(server, both)
-	}
-	if diagnoses, ok := backend.(Diagnoses); ok {
-		spexv1.RegisterDiagnosisServiceServer(server, &diagnosisServer{backend: diagnoses})
-	}
-	if sources, ok := backend.(Sources); ok {
-		spexv1.RegisterSourceServiceServer(server, &sourceServer{backend: sources})
-	}
-	if relayed, ok := backend.(outboxes); ok {
-		spexv1.RegisterOutboxServiceServer(server, &outboxServer{backend: relayed})
-	}
-	if erasures, ok := backend.(Erasures); ok {
-		spexv1.RegisterErasureServiceServer(server, &erasureServer{backend: erasures})
-	}
+	spexv1.RegisterMigrationServiceServer(server, &migrationServer{backend: backend})
+	spexv1.RegisterRolloutServiceServer(server, &rolloutServer{backend: backend})
+	spexv1.RegisterShardServiceServer(server, &shardServer{backend: backend})
+	spexv1.RegisterCountServiceServer(server, &countServer{backend: backend})
+	both := &triageServer{backend: backend}
+	spexv1.RegisterTriageServiceServer(server, both)
+	spexv1.RegisterNamespaceServiceServer(server, both)
+	spexv1.RegisterDiagnosisServiceServer(server, &diagnosisServer{backend: backend})
+	spexv1.RegisterSourceServiceServer(server, &sourceServer{backend: backend})
+	spexv1.RegisterOutboxServiceServer(server, &outboxServer{backend: backend})
+	spexv1.RegisterErasureServiceServer(server, &erasureServer{backend: backend})
 	healthpb.RegisterHealthServer(server, explainedHealth{opts.Lifecycle.health, opts.Lifecycle})
 	reflection.Register(server)
 	return server.Server

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"context"
-	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -14,18 +13,10 @@ import (
 
 // CreateToken creates a token, or sets the grants of a certificate name.
 func (s *apiServer) CreateToken(ctx context.Context, req *spexv1.CreateTokenRequest) (*spexv1.CreateTokenResponse, error) {
-	if err := api.CheckCreateToken(req, s.clusterTime()); err != nil {
+	if err := api.CheckCreateToken(req, s.backend.Now()); err != nil {
 		return nil, err
 	}
 	return s.backend.CreateToken(ctx, req)
-}
-
-// clusterTime returns the time of the cluster's clock, or that of this machine if the backend has no clock.
-func (s *apiServer) clusterTime() time.Time {
-	if clock, ok := s.backend.(interface{ Now() time.Time }); ok {
-		return clock.Now()
-	}
-	return time.Now()
 }
 
 // ListTokens lists the tokens, without their secrets.

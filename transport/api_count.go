@@ -7,15 +7,10 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Counts is an optional part of a Backend. NewAPIServer serves CountService for a backend that has it.
-type Counts interface {
-	CountInstances(ctx context.Context, req *spexv1.CountInstancesRequest) (*spexv1.CountInstancesResponse, error)
-}
-
 // countServer serves CountService.
 type countServer struct {
 	spexv1.UnimplementedCountServiceServer
-	backend Counts
+	backend Backend
 }
 
 // CountInstances returns how many instances are in each state.

@@ -12,12 +12,6 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// deferringBackend is a Backend whose leaders defer the steps of a call with callctx.Deferrable.
-type deferringBackend interface {
-	// FlushSteps has the deferred steps of some instances proposed at once.
-	FlushSteps(ctx context.Context, req *spexv1.FlushStepsRequest) error
-}
-
 // batchContext returns the context of a batch, which says whether its header lets the steps be deferred.
 func (s *apiServer) batchContext(ctx context.Context) context.Context {
 	if s.opts.DeferSteps && firstHeader(ctx, protocol.DeferralHeader) == "1" {
@@ -32,9 +26,5 @@ func (s *apiServer) FlushSteps(ctx context.Context, req *spexv1.FlushStepsReques
 		return nil, api.OverLimit("ids", fmt.Sprintf("has %d instances, the limit is %d", n, spec.MaxBatch), "send several requests")
 	}
 	req.Namespace = cmp.Or(req.Namespace, api.DefaultNamespace)
-	backend, canDefer := s.backend.(deferringBackend)
-	if !canDefer {
-		return &spexv1.FlushStepsResponse{}, nil
-	}
-	return &spexv1.FlushStepsResponse{}, backend.FlushSteps(ctx, req)
+	return &spexv1.FlushStepsResponse{}, s.backend.FlushSteps(ctx, req)
 }

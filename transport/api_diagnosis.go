@@ -7,15 +7,9 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Diagnoses is an optional part of a Backend. NewAPIServer serves DiagnosisService for a backend that has it.
-type Diagnoses interface {
-	Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error)
-	ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest) (*spexv1.ListAffectedResponse, error)
-}
-
 type diagnosisServer struct {
 	spexv1.UnimplementedDiagnosisServiceServer
-	backend Diagnoses
+	backend Backend
 }
 
 // Diagnose says what the instances of a deviation have in common.

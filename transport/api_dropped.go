@@ -13,9 +13,7 @@ import (
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/wire/callctx"
-	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -25,16 +23,6 @@ const (
 	// maxDroppedSteps bounds each count, so that sums do not overflow.
 	maxDroppedSteps uint64 = 1 << 40
 )
-
-// dropCounter is a Backend that lists the steps which clients have given up.
-type dropCounter interface {
-	CountDropped(ctx context.Context, dropped *spexv1.DroppedSteps) error
-}
-
-// missingConfirmer is a Backend that can tell whether marks are stored.
-type missingConfirmer interface {
-	ConfirmMissing(ctx context.Context, marks []*statev1.RefuseStep) error
-}
 
 // countDropped stores the counts of a batch, and marks the instances of their steps.
 func (s *apiServer) countDropped(ctx context.Context, counts []*spexv1.DroppedSteps) error {
@@ -57,11 +45,7 @@ func (s *apiServer) countDropped(ctx context.Context, counts []*spexv1.DroppedSt
 		if _, err := caller.CheckStep(method, dropped.Namespace); err != nil {
 			return err
 		}
-		counter, ok := s.backend.(dropCounter)
-		if !ok {
-			return refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "this server keeps no accounts: leave the field dropped out")
-		}
-		if err := counter.CountDropped(callctx.WithLimits(ctx, caller.Limits(method)), dropped); err != nil {
+		if err := s.backend.CountDropped(callctx.WithLimits(ctx, caller.Limits(method)), dropped); err != nil {
 			return err
 		}
 		for _, step := range dropped.Steps {
@@ -75,8 +59,8 @@ func (s *apiServer) countDropped(ctx context.Context, counts []*spexv1.DroppedSt
 	// Marks without a count come from a caller that forgets their steps after the response, as a relay does. With a count they come
 	// beside other steps, which must not wait for the shards of the marks.
 	counted := slices.ContainsFunc(counts, func(dropped *spexv1.DroppedSteps) bool { return dropped.Count > 0 })
-	if confirmer, ok := s.backend.(missingConfirmer); ok && !counted && len(marks) > 0 {
-		return confirmer.ConfirmMissing(ctx, slices.DeleteFunc(marks, func(m *statev1.RefuseStep) bool { return m == nil }))
+	if !counted && len(marks) > 0 {
+		return s.backend.ConfirmMissing(ctx, slices.DeleteFunc(marks, func(m *statev1.RefuseStep) bool { return m == nil }))
 	}
 	s.markMissing(ctx, marks)
 	return nil

@@ -7,16 +7,10 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Erasures is an optional part of a Backend. NewAPIServer serves ErasureService for a backend that has it.
-type Erasures interface {
-	EraseInstances(ctx context.Context, req *spexv1.EraseInstancesRequest) (*spexv1.EraseInstancesResponse, error)
-	GetErasure(ctx context.Context, req *spexv1.GetErasureRequest) (*spexv1.GetErasureResponse, error)
-}
-
 // erasureServer serves ErasureService.
 type erasureServer struct {
 	spexv1.UnimplementedErasureServiceServer
-	backend Erasures
+	backend Backend
 }
 
 // EraseInstances begins an erasure.

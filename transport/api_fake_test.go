@@ -14,8 +14,11 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/node/accounts"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/wire/refusal"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -106,6 +109,20 @@ func (b *fakeBackend) Transitions(ctx context.Context, steps []*spexv1.Transitio
 	}
 	return results
 }
+
+func (b *fakeBackend) TakeSteps(ctx context.Context, steps []*batch.Step, ready batch.Ready) (forwarded bool) {
+	batch.SetResults(steps, b.Transitions(ctx, batch.Requests(steps)))
+	ready(steps)
+	return false
+}
+
+func (*fakeBackend) Now() time.Time                                              { return time.Now() }
+func (*fakeBackend) Routes() *spexv1.Routes                                      { return nil }
+func (*fakeBackend) RoutesChanged() <-chan struct{}                              { return nil }
+func (*fakeBackend) CountRefusal(context.Context, accounts.Refusal)              {}
+func (*fakeBackend) CountDropped(context.Context, *spexv1.DroppedSteps) error    { return nil }
+func (*fakeBackend) MarkMissing(context.Context, []*statev1.RefuseStep)          {}
+func (*fakeBackend) ConfirmMissing(context.Context, []*statev1.RefuseStep) error { return nil }
 
 func stepStored(s *spexv1.TransitionRequest) *spexv1.TransitionResult {
 	return &spexv1.TransitionResult{Outcome: &spexv1.TransitionResult_Response{Response: &spexv1.StepResponse{

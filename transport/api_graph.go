@@ -95,18 +95,16 @@ func (s *apiServer) countPending(ctx context.Context, req *spexv1.AcceptDeviatio
 // instancesIn returns how many instances of a specification are in the states that are set. Where the counts of the
 // shards cannot tell, it has the instances looked at.
 func (s *apiServer) instancesIn(ctx context.Context, namespace, spec string, states map[string]bool) (sum uint64, ok bool) {
-	if backend, ok := s.backend.(Counts); ok {
-		counts, err := backend.CountInstances(ctx, &spexv1.CountInstancesRequest{
-			Namespace: namespace, Spec: spec, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Limit: api.MaxStateCounts,
-		})
-		if err == nil && len(counts.Failures) == 0 && !counts.Truncated && !slices.ContainsFunc(counts.States, (*spexv1.StateCount).GetOther) {
-			for _, c := range counts.States {
-				if states[c.State] {
-					sum += c.Instances
-				}
+	counts, err := s.backend.CountInstances(ctx, &spexv1.CountInstancesRequest{
+		Namespace: namespace, Spec: spec, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Limit: api.MaxStateCounts,
+	})
+	if err == nil && len(counts.Failures) == 0 && !counts.Truncated && !slices.ContainsFunc(counts.States, (*spexv1.StateCount).GetOther) {
+		for _, c := range counts.States {
+			if states[c.State] {
+				sum += c.Instances
 			}
-			return sum, true
 		}
+		return sum, true
 	}
 	for state, named := range states {
 		for token, more := "", named; more; more = token != "" {

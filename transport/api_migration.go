@@ -4,21 +4,13 @@ import (
 	"context"
 
 	"github.com/spexio/spex/internal/node/api"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
-
-// Migrations is an optional part of a Backend. NewAPIServer serves MigrationService for a backend that has it.
-type Migrations interface {
-	// TrySpecification gets the document of the request compiled.
-	TrySpecification(ctx context.Context, req *spexv1.TrySpecificationRequest, s *typesv1.Specification) (*spexv1.TrySpecificationResponse, error)
-	MigrateInstances(ctx context.Context, req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error)
-}
 
 // migrationServer serves MigrationService.
 type migrationServer struct {
 	spexv1.UnimplementedMigrationServiceServer
-	backend Migrations
+	backend Backend
 }
 
 // TrySpecification judges stored histories by a document.
@@ -38,15 +30,10 @@ func (s *migrationServer) MigrateInstances(ctx context.Context, req *spexv1.Migr
 	return s.backend.MigrateInstances(ctx, req)
 }
 
-// rollouts is an optional part of a Backend.
-type rollouts interface {
-	ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRequest, s *typesv1.Specification) (*spexv1.ChangeRolloutResponse, error)
-}
-
 // rolloutServer serves RolloutService.
 type rolloutServer struct {
 	spexv1.UnimplementedRolloutServiceServer
-	backend rollouts
+	backend Backend
 }
 
 // ChangeRollout begins, finishes or aborts a rollout.

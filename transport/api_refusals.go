@@ -15,22 +15,11 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// refusalCounter is a Backend that keeps accounts.
-type refusalCounter interface {
-	CountRefusal(ctx context.Context, r accounts.Refusal)
-}
-
-// missingMarker is a Backend that marks the instances which lack a step.
-type missingMarker interface {
-	MarkMissing(ctx context.Context, marks []*statev1.RefuseStep)
-}
-
 // noteRefused counts steps that no shard will see, and marks their instances. A caller that may not write in a namespace can change
 // neither its list nor its instances.
 func (s *apiServer) noteRefused(ctx context.Context, steps []*batch.Step) {
 	caller := guard.From(ctx)
 	limits := caller.Limits(spexv1.InstanceService_Transition_FullMethodName)
-	counter, counts := s.backend.(refusalCounter)
 	var marks []*statev1.RefuseStep
 	for _, st := range steps {
 		req, why := st.Request, st.Err.GetReason()
@@ -38,8 +27,8 @@ func (s *apiServer) noteRefused(ctx context.Context, steps []*batch.Step) {
 		if !caller.MayWrite(namespace) {
 			continue
 		}
-		if counts && req.GetReading() == nil { // spex ingest counts its own refusals
-			counter.CountRefusal(ctx, accounts.Refusal{Namespace: namespace, Spec: req.GetSpec(), Instance: req.GetId(), Reason: why})
+		if req.GetReading() == nil { // spex ingest counts its own refusals
+			s.backend.CountRefusal(ctx, accounts.Refusal{Namespace: namespace, Spec: req.GetSpec(), Instance: req.GetId(), Reason: why})
 		}
 		marks = append(marks, accounts.MarkOfRefused(namespace, req, why, limits.In(namespace)))
 	}
@@ -49,8 +38,8 @@ func (s *apiServer) noteRefused(ctx context.Context, steps []*batch.Step) {
 // markMissing stores the marks that are not nil.
 func (s *apiServer) markMissing(ctx context.Context, marks []*statev1.RefuseStep) {
 	marks = slices.DeleteFunc(marks, func(m *statev1.RefuseStep) bool { return m == nil })
-	if marker, ok := s.backend.(missingMarker); ok && len(marks) > 0 {
-		marker.MarkMissing(ctx, marks)
+	if len(marks) > 0 {
+		s.backend.MarkMissing(ctx, marks)
 	}
 }
 

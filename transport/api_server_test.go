@@ -159,8 +159,8 @@ func TestPrincipalReachesTheBackend(t *testing.T) {
 		if m := <-auth.methods; !strings.HasPrefix(m, "/spex.v1.") {
 			t.Errorf("the authenticator was asked about %q", m)
 		}
-		if ctx, _ := backend.saw(); PrincipalFrom(ctx) != "alice" || callctx.Principal(ctx) != "alice" {
-			t.Errorf("%s: the backend got the principal %q", c.method, PrincipalFrom(ctx))
+		if ctx, _ := backend.saw(); callctx.Principal(ctx) != "alice" {
+			t.Errorf("%s: the backend got the principal %q", c.method, callctx.Principal(ctx))
 		}
 	}
 	get := func(ctx context.Context) codes.Code {

@@ -6,16 +6,10 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Shards is an optional part of a Backend. NewAPIServer serves ShardService for a backend that has it.
-type Shards interface {
-	GetShards(ctx context.Context, req *spexv1.GetShardsRequest) (*spexv1.GetShardsResponse, error)
-	SetShards(ctx context.Context, req *spexv1.SetShardsRequest) (*spexv1.SetShardsResponse, error)
-}
-
 // shardServer serves ShardService.
 type shardServer struct {
 	spexv1.UnimplementedShardServiceServer
-	backend Shards
+	backend Backend
 }
 
 // GetShards returns the shards with their slots.

@@ -7,17 +7,10 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Sources is an optional part of a Backend. NewAPIServer serves SourceService for a backend that has it.
-type Sources interface {
-	SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error)
-	SetMemo(ctx context.Context, req *spexv1.SetMemoRequest) (*spexv1.SetMemoResponse, error)
-	ListMemos(ctx context.Context, req *spexv1.ListMemosRequest) (*spexv1.ListMemosResponse, error)
-}
-
 // sourceServer serves SourceService.
 type sourceServer struct {
 	spexv1.UnimplementedSourceServiceServer
-	backend Sources
+	backend Backend
 }
 
 // SetWatermark says how far a source has read.
@@ -44,15 +37,10 @@ func (s *sourceServer) ListMemos(ctx context.Context, req *spexv1.ListMemosReque
 	return s.backend.ListMemos(ctx, req)
 }
 
-// outboxes is an optional part of a Backend. NewAPIServer serves OutboxService for a backend that has it.
-type outboxes interface {
-	MarkLostCommits(ctx context.Context, req *spexv1.MarkLostCommitsRequest) (*spexv1.MarkLostCommitsResponse, error)
-}
-
 // outboxServer serves OutboxService.
 type outboxServer struct {
 	spexv1.UnimplementedOutboxServiceServer
-	backend outboxes
+	backend Backend
 }
 
 // MarkLostCommits marks the instances whose steps a database has lost.

@@ -61,11 +61,6 @@ func tooManySteps(steps int) error {
 	return api.OverLimit("transitions", fmt.Sprintf("has %d steps, the limit is %d", steps, spec.MaxBatch), "send several batches")
 }
 
-// promptBackend is a Backend that can tell the outcome of each step as soon as it is known; see cluster.Node.TakeSteps.
-type promptBackend interface {
-	TakeSteps(ctx context.Context, steps []*batch.Step, ready batch.Ready) (forwarded bool)
-}
-
 // takeSteps is where the steps of every entrance go. It admits them, has the backend apply them as one batch, and counts them.
 // When it returns, each step has its outcome; ready, which may be nil, gets them sooner. It reports whether steps went to
 // another node, if ready is set.
@@ -119,8 +114,8 @@ func (s *apiServer) takeSteps(ctx context.Context, method string, steps []*batch
 		}
 		finish(steps)
 	}
-	if prompt, ok := s.backend.(promptBackend); ok && ready != nil {
-		return prompt.TakeSteps(ctx, steps, applied)
+	if ready != nil {
+		return s.backend.TakeSteps(ctx, steps, applied)
 	}
 	s.transitions(ctx, method, steps)
 	applied(steps)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -210,7 +211,7 @@ func TestEveryCall(t *testing.T) {
 			if _, ok := seen.Deadline(); !ok {
 				t.Error("the backend got no deadline")
 			}
-			if p := PrincipalFrom(seen); p != guard.Anonymous {
+			if p := callctx.Principal(seen); p != guard.Anonymous {
 				t.Errorf("the backend got the principal %q", p)
 			}
 			checkNamespace(t, req)

@@ -9,18 +9,11 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Triage is an optional part of a Backend. NewAPIServer serves TriageService and NamespaceService for a backend that has it.
-type Triage interface {
-	MarkDeviations(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error)
-	// ListNamespaces lists all of them, whoever asks.
-	ListNamespaces(ctx context.Context, req *spexv1.ListNamespacesRequest) (*spexv1.ListNamespacesResponse, error)
-}
-
 // triageServer serves TriageService and NamespaceService.
 type triageServer struct {
 	spexv1.UnimplementedTriageServiceServer
 	spexv1.UnimplementedNamespaceServiceServer
-	backend Triage
+	backend Backend
 }
 
 // MarkDeviations sets the state of deviations.

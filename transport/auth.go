@@ -41,10 +41,6 @@ type Authenticator interface {
 	Hold(ctx context.Context, c *guard.Caller) (_ context.Context, release func())
 }
 
-// PrincipalFrom returns the name of the caller if ctx is the context of a call, and "" otherwise.
-// Packages below transport use callctx.Principal, which does the same.
-func PrincipalFrom(ctx context.Context) string { return callctx.Principal(ctx) }
-
 // IncomingTrace returns ctx with the trace context of the incoming gRPC metadata, if the metadata
 // has a well-formed one.
 func IncomingTrace(ctx context.Context) context.Context {

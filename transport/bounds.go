@@ -1,20 +1,14 @@
 package transport
 
 import (
-	"log/slog"
-	"net"
 	"sync/atomic"
 
-	"github.com/spexio/spex/internal/wire/capacity"
 	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // The limits of what clients may have open on one node. Programs stay far below them.
 const (
-	// MaxConnections is the number of connections of clients. Each takes a file, and a node without files for its
-	// data ends.
-	MaxConnections = capacity.MaxConnections
 	// MaxCalls is the number of ordinary calls under way.
 	MaxCalls = 16384
 	// MaxWatches is the number of watches.
@@ -36,9 +30,3 @@ func (p *places) enter(limit int64, what string) error {
 }
 
 func (p *places) leave() { p.taken.Add(-1) }
-
-// LimitConnections returns a listener that closes each connection beyond MaxConnections at once, or beyond half
-// of the files that the process may open. Its client then tries another node.
-func LimitConnections(l net.Listener, logger *slog.Logger) net.Listener {
-	return capacity.LimitListener(l, capacity.GRPC.Limit(), logger)
-}

@@ -22,14 +22,6 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// routedBackend is a Backend that knows the leaders of the shards.
-type routedBackend interface {
-	// Routes returns nil while the node does not know them.
-	Routes() *spexv1.Routes
-	// RoutesChanged returns a channel that is closed when they may have changed.
-	RoutesChanged() <-chan struct{}
-}
-
 // The fields of a Call and of an Answer in spex.v1.
 const (
 	callTransition = 2
@@ -53,9 +45,8 @@ const fieldSentAt = 2
 // A receiver goroutine reads the calls while fewer than MaxStreamCalls are unanswered. It hands the steps
 // of a message to a worker together, and any other call by itself. The handler's goroutine alone sends.
 type callStream struct {
-	api    *apiServer
-	routed routedBackend // nil if the backend is none
-	ctx    context.Context
+	api *apiServer
+	ctx context.Context
 	// fail ends the stream.
 	fail    context.CancelFunc
 	caller  *guard.Caller
@@ -110,12 +101,10 @@ func (s *apiServer) Calls(stream grpc.BidiStreamingServer[spexv1.CallsRequest, s
 
 func newCallStream(s *apiServer, stream grpc.ServerStream) *callStream {
 	ctx, cancel := context.WithCancel(callctx.WithCaller(stream.Context(), callctx.Caller(stream.Context())))
-	t := &callStream{
+	return &callStream{
 		api: s, ctx: ctx, fail: cancel, caller: guard.From(ctx), causes: causesOf(ctx), sender: senderOf(ctx), stream: stream,
 		answers: frames.NewOutbox(MaxResponseBytes), freed: signal.NewWake(), stray: signal.NewWake(), quiet: signal.NewWake(),
 	}
-	t.routed, _ = s.backend.(routedBackend)
-	return t
 }
 
 // send sends the answers and the routes. It returns once the client has closed its side, the node drains
@@ -123,7 +112,6 @@ func newCallStream(s *apiServer, stream grpc.ServerStream) *callStream {
 // has not seen a call that has no answer by then, so the client can repeat it without a doubt.
 func (t *callStream) send(received <-chan error) error {
 	var (
-		changed  <-chan struct{}
 		routes   *spexv1.Routes
 		end      error
 		ended    bool
@@ -132,14 +120,12 @@ func (t *callStream) send(received <-chan error) error {
 		admitted = caller.Done()
 	)
 	for {
-		if t.routed != nil {
-			changed = t.routed.RoutesChanged()
-			if now := t.routed.Routes(); now != nil && !proto.Equal(now, routes) {
-				if err := t.stream.SendMsg(&spexv1.CallsResponse{Routes: now}); err != nil {
-					return err
-				}
-				routes = now
+		changed := t.api.backend.RoutesChanged()
+		if now := t.api.backend.Routes(); now != nil && !proto.Equal(now, routes) {
+			if err := t.stream.SendMsg(&spexv1.CallsResponse{Routes: now}); err != nil {
+				return err
 			}
+			routes = now
 		}
 		for idle := false; !idle; {
 			// An answer is in the outbox before its call counts as answered: so this comes before the outbox is emptied.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/webhook/digest"
 	"github.com/spexio/spex/internal/wire/protocol"
@@ -42,9 +41,7 @@ type Config struct {
 	Console string
 	// Now is the clock of the cluster; nil means that of this machine, which may be off.
 	Now func() time.Time
-	// Deleted reports whether a version of a specification was deleted: nothing more is told about it. It may be nil.
-	Deleted func(machine.SpecKey) bool
-	// Decisions, if set, takes the place of Deleted. Then known deviations are not told, and those that are back at once.
+	// Decisions must be set for New. Known deviations are not told, and those that are back are told at once.
 	Decisions Decisions
 	// Transport sends the requests; nil means the network. For tests.
 	Transport http.RoundTripper
@@ -134,40 +131,29 @@ func (c *Config) rules() digest.Rules {
 	return digest.Rules{Every: c.Every, Kinds: c.Kinds, Namespaces: c.Namespaces, Specs: c.Specs, Resolves: c.Format == Alertmanager}
 }
 
-// Decisions says what people have decided about deviations.
+// Decisions says what people have decided about deviations, and what else the catalog knows of them.
 type Decisions interface {
 	// DeletedSince reports whether a version of a specification was deleted after a time.
 	DeletedSince(key machine.SpecKey, at time.Time) bool
 	// StateOf returns the state that a report gives its deviation, and when that was decided. It also takes a report that has only
 	// a namespace, a specification and the id of a deviation.
 	StateOf(r *spexv1.Report, now time.Time) (state string, decided time.Time)
-}
-
-// clusterDecisions are Decisions that also know what holds for the whole cluster.
-type clusterDecisions interface {
-	SettleTime() time.Duration
-}
-
-// settleTime returns the age from which a finding may have settled.
-func (c *Config) settleTime() time.Duration {
-	if cluster, ok := c.Decisions.(clusterDecisions); ok {
-		return cluster.SettleTime()
-	}
-	return settle.Quiet
-}
-
-// ruleTitles are Decisions that know the descriptions of rules.
-type ruleTitles interface {
+	// NamesRelease reports whether the deviation of a report was marked as fixed in a release. Then StateOf may be wrong.
+	NamesRelease(r *spexv1.Report) bool
+	// RuleTitle returns the title of a rule, or "".
 	RuleTitle(key machine.SpecKey, rule string) string
+	// SettleTime returns the age from which a finding may have settled.
+	SettleTime() time.Duration
+	// Outboxes returns what waits for outboxes, by namespace.
+	Outboxes(now time.Time) map[string]triage.Outboxes
 }
 
 // ruleTitle returns the title of the rule of a message, or "". Every sender can read it in the catalog, so no topic keeps it.
 func (c *Config) ruleTitle(m *Message) string {
-	titles, ok := c.Decisions.(ruleTitles)
-	if !ok || m.Rule == "" {
+	if m.Rule == "" {
 		return ""
 	}
-	return titles.RuleTitle(machine.SpecKey{Namespace: m.Namespace, Name: m.Spec, Version: m.Version}, m.Rule)
+	return c.Decisions.RuleTitle(machine.SpecKey{Namespace: m.Namespace, Name: m.Spec, Version: m.Version}, m.Rule)
 }
 
 // mutes reports whether nobody is told about what a version of a specification did at a time. id is that of the deviation, or "".
@@ -175,8 +161,6 @@ func (c *Config) mutes(key machine.SpecKey, id string, at time.Time) bool {
 	switch {
 	case key.Name == protocol.DrillSpec && !slices.Contains(c.Specs, key.Name):
 		return true
-	case c.Decisions == nil:
-		return key.Name != "" && c.Deleted != nil && c.Deleted(key)
 	case c.Decisions.DeletedSince(key, at):
 		return true
 	case id == "":

@@ -11,14 +11,6 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// diagnoser is a Cluster that can say what the instances of a deviation have in common.
-type diagnoser interface {
-	Diagnose(context.Context, *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error)
-}
-
-// releaseDecisions are Decisions that can name the release of a fix.
-type releaseDecisions interface{ NamesRelease(*spexv1.Report) bool }
-
 type deviationName struct{ namespace, id string }
 
 // diagnose returns the diagnosis for a message. If that cannot be had in time, it returns none, and the message goes without.
@@ -27,9 +19,8 @@ func (s *Sender) diagnose(ctx context.Context, c Cluster, m *Message) (lines str
 	if m.Kind == digest.NotChecked {
 		return s.newestCase(ctx, c, m)
 	}
-	from, canAsk := c.(diagnoser)
 	aboutDeviation := m.Deviation != "" && m.Kind != digest.Withdrawn && m.Kind != digest.RuleUnchecked
-	if !canAsk || !aboutDeviation {
+	if !aboutDeviation {
 		return ""
 	}
 	defer panics.Recover(func(p *panics.Panic) {
@@ -37,7 +28,7 @@ func (s *Sender) diagnose(ctx context.Context, c Cluster, m *Message) (lines str
 	})
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	resp, err := from.Diagnose(ctx, &spexv1.DiagnoseRequest{Namespace: m.Namespace, Id: m.Deviation})
+	resp, err := c.Diagnose(ctx, &spexv1.DiagnoseRequest{Namespace: m.Namespace, Id: m.Deviation})
 	if err != nil {
 		s.log.Debug("could not diagnose a deviation; the notification goes without that", "deviation", m.Deviation, "error", err)
 	}
@@ -46,8 +37,7 @@ func (s *Sender) diagnose(ctx context.Context, c Cluster, m *Message) (lines str
 
 // newestCase returns the sentence about the newest case of the possible deviation or the unchecked rule that a message is about, or "".
 func (s *Sender) newestCase(ctx context.Context, c Cluster, m *Message) string {
-	from, canAsk := c.(lister)
-	if !canAsk || m.Deviation == "" || m.Source != "" {
+	if m.Deviation == "" || m.Source != "" {
 		return ""
 	}
 	defer panics.Recover(func(p *panics.Panic) {
@@ -55,7 +45,7 @@ func (s *Sender) newestCase(ctx context.Context, c Cluster, m *Message) string {
 	})
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	list, err := from.ListDeviations(ctx, &spexv1.ListDeviationsRequest{
+	list, err := c.ListDeviations(ctx, &spexv1.ListDeviationsRequest{
 		Namespace: m.Namespace, Spec: m.Spec, Ids: []string{triage.NoID}, OnlyList: true, Limit: 1, WithEnded: true,
 	})
 	if err != nil {
@@ -108,17 +98,13 @@ func (s *Sender) listedFindings(ctx context.Context, c Cluster, m *Message) (n u
 
 // listSettled returns a list with the settled findings of one deviation, or of all if the id is empty. It is nil if it cannot be had in time.
 func listSettled(ctx context.Context, c Cluster, name deviationName, spec string) *spexv1.ListDeviationsResponse {
-	from, canAsk := c.(lister)
-	if !canAsk {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var ids []string
 	if name.id != "" {
 		ids = []string{name.id}
 	}
-	list, _ := from.ListDeviations(ctx, &spexv1.ListDeviationsRequest{ // after an error there is no list
+	list, _ := c.ListDeviations(ctx, &spexv1.ListDeviationsRequest{ // after an error there is no list
 		Namespace: name.namespace, Spec: spec, Ids: ids, OnlyList: true, Limit: maxListed,
 		Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Settling: settle.AwaitNone(),
 	})

@@ -26,19 +26,13 @@ const (
 	lossesEvery, pausePerNamespace = 15 * time.Second, 250 * time.Millisecond
 )
 
-// namespaceLister is a Cluster whose lists can all be found.
-type namespaceLister interface {
-	lister
-	ListNamespaces(context.Context, *spexv1.ListNamespacesRequest) (*spexv1.ListNamespacesResponse, error)
-}
-
 // lineCounts has the counts of the lines of a namespace, by id.
 type lineCounts map[string]uint64
 
 // lossReader finds out which lines have grown. One goroutine owns it.
 type lossReader struct {
 	*Sender
-	from namespaceLister
+	from Cluster
 	// counts has the last reading of each namespace.
 	counts map[string]lineCounts
 	// outboxes is from the beginning of this reading, and earlier from that of the last one.
@@ -47,11 +41,10 @@ type lossReader struct {
 
 // watchLosses sends the open lines about refused and dropped steps again and again, until ctx ends.
 func (s *Sender) watchLosses(ctx context.Context, c Cluster, to chan<- []digest.Loss) {
-	from, canAsk := c.(namespaceLister)
-	if !canAsk || !selects(s.cfg.Kinds, digest.NotChecked) {
+	if !selects(s.cfg.Kinds, digest.NotChecked) {
 		return
 	}
-	r := lossReader{Sender: s, from: from}
+	r := lossReader{Sender: s, from: c}
 	for signal.Sleep(ctx, r.pause()) == nil {
 		losses := r.readAll(ctx)
 		select {
@@ -84,7 +77,7 @@ func (r *lossReader) readAll(ctx context.Context) (losses []digest.Loss) {
 	for _, n := range resp.GetNamespaces() {
 		names = append(names, n.GetName())
 	}
-	r.earlier, r.outboxes = r.outboxes, r.cfg.outboxes(r.cfg.now())
+	r.earlier, r.outboxes = r.outboxes, r.cfg.Decisions.Outboxes(r.cfg.now())
 	counts := map[string]lineCounts{}
 	for _, name := range names {
 		if selects(r.cfg.Namespaces, name) && ctx.Err() == nil {

@@ -10,8 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/webhook/digest"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -20,14 +18,8 @@ import (
 // dropping is a cluster whose clients drop a step between any two readings of its list.
 type dropping struct {
 	Cluster
+	undecided
 	dropped atomic.Uint64
-}
-
-func (d *dropping) SettleTime() time.Duration                    { return settle.Quiet }
-func (d *dropping) DeletedSince(machine.SpecKey, time.Time) bool { return false }
-
-func (d *dropping) StateOf(*spexv1.Report, time.Time) (string, time.Time) {
-	return triage.Open, time.Time{}
 }
 
 func (d *dropping) ListNamespaces(context.Context, *spexv1.ListNamespacesRequest) (*spexv1.ListNamespacesResponse, error) {

@@ -24,18 +24,6 @@ const (
 	forgetOutage = triage.OutageAfter - time.Minute
 )
 
-// outboxDecisions are Decisions that know what waits for outboxes, by namespace.
-type outboxDecisions interface {
-	Outboxes(now time.Time) map[string]triage.Outboxes
-}
-
-func (c *Config) outboxes(now time.Time) map[string]triage.Outboxes {
-	if from, ok := c.Decisions.(outboxDecisions); ok {
-		return from.Outboxes(now)
-	}
-	return nil
-}
-
 type sourceName struct{ namespace, name string }
 
 // outageWatch is the part of a session that follows outages.
@@ -48,7 +36,7 @@ type outageWatch struct {
 
 // look lets the findings of outages wait, and tells of the outages.
 func (w *outageWatch) look(now time.Time) {
-	all := w.cfg.outboxes(now)
+	all := w.cfg.Decisions.Outboxes(now)
 	delayed := w.delay(all, now)
 	before := w.seen
 	w.seen = map[sourceName]time.Time{}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -55,13 +56,18 @@ func (c *till) finding() *spexv1.Report {
 	}
 }
 
-// wantWithin lets time pass, and compares the titles of its messages. No shard answers, so findings settle by their age alone.
+// wantWithin lets time pass, and compares the titles of its messages. Findings settle as soon as the sender asks about them.
 func (c *till) wantWithin(span time.Duration, want ...string) {
 	c.t.Helper()
 	var got []string
 	for w, end := &c.watch, c.now.Add(span); c.now.Before(end); c.now = c.now.Add(5 * time.Second) {
 		w.look(c.now)
-		w.countSettled(c.t.Context(), w.settling.look(c.t.Context(), nil, nil, 5*time.Minute, c.now), c.now)
+		var asking sync.WaitGroup
+		w.countSettled(c.t.Context(), w.settling.look(c.t.Context(), &asking, labNode{}, 5*time.Minute, c.now), c.now)
+		asking.Wait()
+		for range len(w.settling.answers) {
+			w.takeAnswer(c.t.Context(), <-w.settling.answers)
+		}
 		w.digest.Compose(c.now)
 		for _, topic := range w.digest.Waiting() {
 			w.trackAlerts(topic)

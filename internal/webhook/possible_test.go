@@ -78,7 +78,7 @@ func TestAMessageHasTheNewestCaseAndTheTopicDoesNot(t *testing.T) {
 		if !strings.HasPrefix(m.Text, want) || strings.Contains(topic.String(), "5023") {
 			t.Errorf("the text is %q, want %q, from the topic %v", m.Text, want, topic)
 		}
-		s := New(Config{URL: "http://receiver.test"}, Identity{}, slog.New(slog.DiscardHandler))
+		s := New(Config{URL: "http://receiver.test", Decisions: undecided{}}, Identity{}, slog.New(slog.DiscardHandler))
 		if got := s.diagnose(t.Context(), cluster, m); got != line.Example.Explanation {
 			t.Errorf("%s: the diagnosis is %q", line.Kind, got)
 		}

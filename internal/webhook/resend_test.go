@@ -97,12 +97,20 @@ func TestOneAlertmanagerHangs(t *testing.T) {
 	})
 }
 
+// deleting is a catalog that deletes all specifications at once.
+type deleting struct {
+	undecided
+	deleted *atomic.Bool
+}
+
+func (d deleting) DeletedSince(machine.SpecKey, time.Time) bool { return d.deleted.Load() }
+
 func TestDeletionResolvesAlerts(t *testing.T) {
 	for _, after := range []time.Duration{time.Second, 90 * time.Minute} { // with the topic, and when it is over
 		synctest.Test(t, func(t *testing.T) {
 			var deleted atomic.Bool
 			cfg := twoAlertmanagers
-			cfg.Deleted = func(machine.SpecKey) bool { return deleted.Load() }
+			cfg.Decisions = deleting{deleted: &deleted}
 			l := newLab(t, func(attempt) (*http.Response, error) { return answered(200) })
 			l.runWith("n1", cfg)
 			time.Sleep(time.Second)
@@ -131,7 +139,7 @@ func TestAddresses(t *testing.T) {
 }
 
 func TestDrillsAreToldOnRequest(t *testing.T) {
-	if c := (Config{Specs: []string{"spex-drill"}}); c.mutes(machine.SpecKey{Namespace: "default", Name: "spex-drill", Version: 1}, "", time.Now()) {
+	if c := (Config{Specs: []string{"spex-drill"}, Decisions: undecided{}}); c.mutes(machine.SpecKey{Namespace: "default", Name: "spex-drill", Version: 1}, "", time.Now()) {
 		t.Error("a drill is not told, although Specs names it")
 	}
 }

@@ -127,9 +127,7 @@ func TestAWhollyWithdrawnTopicIsNotToldAgain(t *testing.T) {
 }
 
 // describing is a catalog in which every rule has a description.
-type describing struct{ Decisions }
-
-func (describing) DeletedSince(machine.SpecKey, time.Time) bool { return false }
+type describing struct{ undecided }
 
 func (describing) RuleTitle(key machine.SpecKey, rule string) string {
 	return fmt.Sprintf("About %s of %s %d", rule, key.Name, key.Version)

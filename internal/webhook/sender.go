@@ -27,10 +27,12 @@ type Cluster interface {
 	Note(name string) []byte
 	KeepNote(ctx context.Context, name string, value []byte) error
 	Watch(ctx context.Context, req *spexv1.WatchRequest, send func(*spexv1.WatchResponse) error) error
+	// Blank reports whether the cluster has had nothing to report so far.
+	Blank() bool
+	ListNamespaces(context.Context, *spexv1.ListNamespacesRequest) (*spexv1.ListNamespacesResponse, error)
+	ListDeviations(context.Context, *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error)
+	Diagnose(context.Context, *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error)
 }
-
-// restorable is a Cluster that can say whether it has had nothing to report so far.
-type restorable interface{ Blank() bool }
 
 // Identity says who sends.
 type Identity struct{ ClusterName, NodeName string }

@@ -19,6 +19,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/report/settle"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/webhook/digest"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -107,6 +110,9 @@ func (l *lab) run(name string) *Sender { return l.runWith(name, Config{}) }
 
 func (l *lab) runWith(name string, cfg Config) *Sender {
 	cfg.URL, cfg.Format, cfg.Every, cfg.Transport = cmp.Or(cfg.URL, "http://receiver.test/secret"), cmp.Or(cfg.Format, CloudEvents), time.Hour, l
+	if cfg.Decisions == nil {
+		cfg.Decisions = undecided{}
+	}
 	s := New(cfg, Identity{"prod", name}, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -118,6 +124,19 @@ func (l *lab) runWith(name string, cfg Config) *Sender {
 	return s
 }
 
+// undecided is a catalog in which nobody has decided anything.
+type undecided struct{}
+
+func (undecided) DeletedSince(machine.SpecKey, time.Time) bool  { return false }
+func (undecided) NamesRelease(*spexv1.Report) bool              { return false }
+func (undecided) RuleTitle(machine.SpecKey, string) string      { return "" }
+func (undecided) SettleTime() time.Duration                     { return settle.Quiet }
+func (undecided) Outboxes(time.Time) map[string]triage.Outboxes { return nil }
+
+func (undecided) StateOf(*spexv1.Report, time.Time) (string, time.Time) {
+	return triage.Open, time.Time{}
+}
+
 // labNode is the view of a node on the cluster.
 type labNode struct {
 	*lab
@@ -125,6 +144,21 @@ type labNode struct {
 }
 
 func (n labNode) ClusterID() string { return "c1" }
+
+func (n labNode) Blank() bool { return false }
+
+func (n labNode) ListNamespaces(context.Context, *spexv1.ListNamespacesRequest) (*spexv1.ListNamespacesResponse, error) {
+	return &spexv1.ListNamespacesResponse{}, nil
+}
+
+// ListDeviations says that all findings have settled. The list is cut off, so no deviation is gone.
+func (n labNode) ListDeviations(_ context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
+	return &spexv1.ListDeviationsResponse{ListTruncated: true, Checked: []*spexv1.Checked{{Spec: req.GetSpec(), SettledUntil: timestamppb.Now()}}}, nil
+}
+
+func (n labNode) Diagnose(context.Context, *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error) {
+	return &spexv1.DiagnoseResponse{}, nil
+}
 
 func (n labNode) LeadsCatalog() bool {
 	n.mu.Lock()

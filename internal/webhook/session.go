@@ -100,9 +100,7 @@ func skipLostNumbers(state *statev1.NotifyState, c Cluster) {
 // watchRequest returns the request for the reports after a cursor. Without a cursor, they begin now. But in a blank cluster they
 // begin with the oldest: a restore brings reports from before the cluster began.
 func (s *Sender) watchRequest(c Cluster, cursor string) *spexv1.WatchRequest {
-	r, canAsk := c.(restorable)
-	blank := canAsk && r.Blank()
-	s.sawBlank = cursor == "" && (s.sawBlank || blank)
+	s.sawBlank = cursor == "" && (s.sawBlank || c.Blank())
 	req := &spexv1.WatchRequest{Cursor: cursor, Kinds: digest.Reports, Heartbeat: durationpb.New(heartbeat)}
 	if s.sawBlank {
 		req.From = spexv1.WatchRequest_FROM_OLDEST
@@ -130,7 +128,7 @@ func (w *session) run(ctx context.Context, tasks *sync.WaitGroup) error {
 		now := w.cfg.now()
 		if now.Sub(w.settling.looked).Abs() >= askEvery {
 			outages.look(now)
-			w.countSettled(ctx, w.settling.look(ctx, tasks, w.cluster, w.cfg.settleTime(), now), now)
+			w.countSettled(ctx, w.settling.look(ctx, tasks, w.cluster, w.cfg.Decisions.SettleTime(), now), now)
 		}
 		if w.digest.Compose(now) || !w.keepBy.IsZero() && !now.Before(w.keepBy) {
 			if err := w.keep(ctx); err != nil {
@@ -219,10 +217,10 @@ func (w *session) countSettled(ctx context.Context, list []*settle.WaitingFindin
 func (w *session) count(ctx context.Context, r *spexv1.Report, states releaseStates, now time.Time) {
 	var state string
 	var decided time.Time
-	if w.cfg.Decisions != nil && r.GetDeviationId() != "" {
+	if r.GetDeviationId() != "" {
 		state, decided = w.cfg.Decisions.StateOf(r, now)
 	}
-	if decisions, ok := w.cfg.Decisions.(releaseDecisions); ok && decisions.NamesRelease(r) {
+	if w.cfg.Decisions.NamesRelease(r) {
 		state = states.of(ctx, w.cluster, r)
 	}
 	// The withdrawal of a finding that nobody was told about is no news.

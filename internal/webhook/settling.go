@@ -33,11 +33,6 @@ const (
 	maxWaiting = 100
 )
 
-// lister is a Cluster that can say which findings have settled. With any other, their age decides.
-type lister interface {
-	ListDeviations(context.Context, *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error)
-}
-
 type specName struct{ namespace, name string }
 
 func specOf(r *spexv1.Report) specName { return specName{r.GetNamespace(), r.GetSpec()} }
@@ -189,10 +184,6 @@ func (s *settling) look(ctx context.Context, tasks *sync.WaitGroup, c Cluster, s
 	ripe := func(h *settle.WaitingFinding) bool {
 		return now.Sub(h.Last) >= settleTime && now.Sub(h.Arrived) >= readAhead && now.Sub(s.resumed).Abs() >= settle.Quiet
 	}
-	list, canAsk := c.(lister)
-	if !canAsk {
-		return s.queue.Release(ripe)
-	}
 	due := map[specName]time.Time{}
 	for h := range s.queue.All() {
 		if spec := specOf(h.Report); ripe(h) {
@@ -205,7 +196,7 @@ func (s *settling) look(ctx context.Context, tasks *sync.WaitGroup, c Cluster, s
 			s.asking[spec], s.asked[spec] = true, now
 			a := answer{spec: spec, before: s.queue.Added()}
 			ids := s.waitingIDs(spec)
-			tasks.Go(func() { s.answers <- ask(ctx, list, ids, a) })
+			tasks.Go(func() { s.answers <- ask(ctx, c, ids, a) })
 		}
 	}
 	return s.queue.Release(func(h *settle.WaitingFinding) bool { return now.Sub(h.Arrived) >= settle.Longest })
@@ -227,7 +218,7 @@ func (s *settling) waitingIDs(spec specName) []string {
 }
 
 // ask fills in an answer.
-func ask(ctx context.Context, from lister, ids []string, a answer) (done answer) {
+func ask(ctx context.Context, from Cluster, ids []string, a answer) (done answer) {
 	defer panics.Recover(func(p *panics.Panic) { done, done.err = a, p })
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

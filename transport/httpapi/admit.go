@@ -15,19 +15,6 @@ import (
 // authenticated only once.
 const smallBody = 4 << 10
 
-// admitter is a Config.Conn that can tell whether the server admits a caller, without a request.
-type admitter interface {
-	Admit(ctx context.Context, method string) error
-}
-
-// admit returns why the server refuses the caller whose metadata are in ctx, or nil.
-func (a *API) admit(ctx context.Context, method string) error {
-	if conn, ok := a.cfg.Conn.(admitter); ok {
-		return conn.Admit(ctx, method)
-	}
-	return nil
-}
-
 // guardBody refuses an unknown caller before its body is read, holds room for the body, and has the elements of a body in
 // JSON counted.
 func (a *API) guardBody(next runtime.HandlerFunc) runtime.HandlerFunc {
@@ -70,7 +57,7 @@ func (a *API) admitRequest(r *http.Request, method string) error {
 	if err != nil {
 		return err
 	}
-	return a.admit(ctx, method)
+	return a.cfg.Conn.Admit(ctx, method)
 }
 
 // methodOf returns the gRPC method of a request that the mux has routed.

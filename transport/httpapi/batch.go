@@ -47,8 +47,8 @@ func (a *API) transitionBatch(ctx context.Context, w http.ResponseWriter, r *htt
 	if err != nil {
 		return err
 	}
-	if counter, counts := a.cfg.Conn.(unreadableCounter); counts && len(refused) > 0 {
-		counter.CountUnreadable(ctx, refused)
+	if len(refused) > 0 {
+		a.cfg.Conn.CountUnreadable(ctx, refused)
 	}
 	resp.Results = allResults(steps, resp.Results)
 	ctx = runtime.NewServerMetadataContext(ctx, runtime.ServerMetadata{})

@@ -19,8 +19,11 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/spexio/spex/internal/auth/guard"
+	"github.com/spexio/spex/internal/node/accounts"
+	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/testkit/memnet"
 	"github.com/spexio/spex/internal/wire/callctx"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/transport"
@@ -111,6 +114,20 @@ func (f *fake) Transitions(ctx context.Context, steps []*spexv1.TransitionReques
 	}
 	return results
 }
+
+func (f *fake) TakeSteps(ctx context.Context, steps []*batch.Step, ready batch.Ready) (forwarded bool) {
+	batch.SetResults(steps, f.Transitions(ctx, batch.Requests(steps)))
+	ready(steps)
+	return false
+}
+
+func (*fake) Now() time.Time                                              { return time.Now() }
+func (*fake) Routes() *spexv1.Routes                                      { return nil }
+func (*fake) RoutesChanged() <-chan struct{}                              { return nil }
+func (*fake) CountRefusal(context.Context, accounts.Refusal)              {}
+func (*fake) CountDropped(context.Context, *spexv1.DroppedSteps) error    { return nil }
+func (*fake) MarkMissing(context.Context, []*statev1.RefuseStep)          {}
+func (*fake) ConfirmMissing(context.Context, []*statev1.RefuseStep) error { return nil }
 
 func (f *fake) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
 	if err := f.enter(ctx, namespace); err != nil {
@@ -215,7 +232,7 @@ func startOn(t *testing.T, l net.Listener, url string, dial func() (net.Conn, er
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.Conn, cfg.Complete = conn, transport.StatusFromError
+	cfg.Conn, cfg.Complete = &transport.DirectConn{ClientConnInterface: conn}, transport.StatusFromError
 	if opts.InProcess != nil {
 		opts.InProcess.ClientConnInterface, cfg.Conn = conn, opts.InProcess
 	}

@@ -66,10 +66,19 @@ type Pages interface {
 	Owns(path string) bool
 }
 
+// Conn is a connection to the gRPC server of the same process. transport.DirectConn implements it.
+type Conn interface {
+	grpc.ClientConnInterface
+	// Admit returns why the server refuses the caller whose metadata are in ctx, or nil. It needs no request.
+	Admit(ctx context.Context, method string) error
+	// CountUnreadable has the server count steps that could not be decoded.
+	CountUnreadable(ctx context.Context, steps []*spexv1.TransitionRequest)
+}
+
 // Config configures New. Conn is required.
 type Config struct {
 	// Conn is a connection to the gRPC server that serves the calls.
-	Conn grpc.ClientConnInterface
+	Conn Conn
 	// Complete converts an error into a gRPC status with an ErrorDetail. Default: the error is not
 	// changed.
 	Complete func(error) error

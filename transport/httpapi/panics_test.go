@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/grpc"
-
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/transport/httpapi"
 )
@@ -37,7 +35,7 @@ func TestPanicFailsOneRequest(t *testing.T) {
 		{"/half", true},
 	} {
 		var log strings.Builder
-		var brokenConn struct{ grpc.ClientConnInterface } // it panics at every call
+		var brokenConn struct{ httpapi.Conn } // it panics at every call
 		api, err := httpapi.New(httpapi.Config{Conn: brokenConn, Pages: brokenPages{}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		if err != nil {
 			t.Fatal(err)

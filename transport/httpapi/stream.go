@@ -36,7 +36,7 @@ func (a *API) transitionStream(ctx context.Context, w http.ResponseWriter, r *ht
 	if err := control.EnableFullDuplex(); err != nil {
 		return fmt.Errorf("this connection cannot read steps and write results at the same time: %w", err)
 	}
-	if err := a.admit(ctx, spexv1.InstanceService_TransitionStream_FullMethodName); err != nil {
+	if err := a.cfg.Conn.Admit(ctx, spexv1.InstanceService_TransitionStream_FullMethodName); err != nil {
 		return a.endStream(w, r, err, false)
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -13,17 +13,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// unreadableCounter is a Config.Conn whose server counts the steps that this front refuses.
-type unreadableCounter interface {
-	CountUnreadable(ctx context.Context, steps []*spexv1.TransitionRequest)
-}
-
 // countUnreadable counts the steps or the beginning in a body or a line that cannot be decoded. path has the parameters of the route.
 func (a *API) countUnreadable(r *http.Request, path map[string]string, data []byte) {
-	counter, counts := a.cfg.Conn.(unreadableCounter)
-	if !counts {
-		return
-	}
 	var texts []gjson.Result
 	if json.Valid(data) {
 		texts = []gjson.Result{gjson.ParseBytes(data)}
@@ -42,7 +33,7 @@ func (a *API) countUnreadable(r *http.Request, path map[string]string, data []by
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	if ctx, err := runtime.AnnotateContext(ctx, a.mux, r, spexv1.InstanceService_Transition_FullMethodName); err == nil {
-		counter.CountUnreadable(ctx, steps)
+		a.cfg.Conn.CountUnreadable(ctx, steps)
 	}
 }
 

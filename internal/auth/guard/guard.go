@@ -59,11 +59,7 @@ type Holders interface {
 	CatalogChanged() <-chan struct{}
 	// HoldersChanged returns a number that grows with each change of a holder.
 	HoldersChanged() uint64
-}
-
-// restorable is implemented by Holders that a restore may still add to. Until then, no token is refused for good.
-type restorable interface {
-	// CheckLoaded returns an error until the restore has completed.
+	// CheckLoaded returns an error while a restore may still add holders. Until then, no token is refused for good.
 	CheckLoaded() error
 }
 
@@ -239,10 +235,7 @@ func (g *Guard) findNow(ctx context.Context, p proof) (auth.Holder, error) {
 		e := refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "this node does not know %s, and cannot ask the catalog: %v", p, err)
 		return h, e
 	}
-	var closed error
-	if r, ok := g.cfg.Holders.(restorable); ok {
-		closed = r.CheckLoaded() // before the look-up: the restore may end in between
-	}
+	closed := g.cfg.Holders.CheckLoaded() // before the look-up: the restore may end in between
 	if h, err = g.find(p); err == errUnknown {
 		if closed != nil {
 			return h, refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%s is not known yet, since the cluster waits for a restore: try again after `spex restore --tokens`, or use a token of --admin-token-file", p)

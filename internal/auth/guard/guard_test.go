@@ -39,6 +39,7 @@ func (b *book) Refresh(context.Context) error {
 }
 
 func (b *book) CatalogChanged() <-chan struct{} { return nil }
+func (b *book) CheckLoaded() error              { return nil }
 func (b *book) HoldersChanged() uint64          { return 0 }
 
 func callWith(token string) context.Context {

@@ -34,12 +34,8 @@ func CheckSpecifications(r *spexv1.ListSpecificationsRequest) error {
 	return c.err
 }
 
-// ListSpecifications answers ListSpecifications from the catalog. The page token is the last name of a page.
-func ListSpecifications(catalog *catalog.Catalog, req *spexv1.ListSpecificationsRequest, limits callctx.Limits) *spexv1.ListSpecificationsResponse {
-	return ListSpecificationsOf(catalog, catalog.Specs(req.GetNamespace()), req, limits)
-}
-
-// ListSpecificationsOf is ListSpecifications for a caller that has read the specifications of the namespace. It changes that list.
+// ListSpecificationsOf answers ListSpecifications with specs, the specifications of the namespace, and changes that list. The page token
+// is the last name of a page.
 func ListSpecificationsOf(cat *catalog.Catalog, specs []catalog.SpecView, req *spexv1.ListSpecificationsRequest, limits callctx.Limits) *spexv1.ListSpecificationsResponse {
 	resp := &spexv1.ListSpecificationsResponse{}
 	contains := strings.ToLower(req.GetContains())

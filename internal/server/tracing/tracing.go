@@ -46,16 +46,7 @@ func (t *Tracing) Close(ctx context.Context) {
 	}
 }
 
-// ServerOptions make a span of each call of the API that has one answer. Streams have none: they last for days.
-func (t *Tracing) ServerOptions() []grpc.ServerOption {
-	if t == nil {
-		return nil
-	}
-	spans, call := t.Calls()
-	return []grpc.ServerOption{grpc.StatsHandler(spans), grpc.ChainUnaryInterceptor(call)}
-}
-
-// Calls returns the two parts of ServerOptions, for calls that reach the API without gRPC. t must not be nil.
+// Calls returns what makes a span of each call of the API that has one response. Streams have none: they last for days. t must not be nil.
 func (t *Tracing) Calls() (stats.Handler, grpc.UnaryServerInterceptor) {
 	return otelgrpc.NewServerHandler(
 		otelgrpc.WithTracerProvider(t.provider), otelgrpc.WithPropagators(propagation.TraceContext{}), otelgrpc.WithMeterProvider(noop.NewMeterProvider()),

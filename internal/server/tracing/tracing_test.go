@@ -25,7 +25,7 @@ func TestOff(t *testing.T) {
 	if off != nil || err != nil {
 		t.Fatalf("got %v, %v", off, err)
 	}
-	if off.ServerOptions() != nil || off.Adopt() != nil {
+	if off.Adopt() != nil {
 		t.Error("a server without a collector traces calls")
 	}
 	off.Close(t.Context())

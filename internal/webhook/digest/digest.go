@@ -150,9 +150,6 @@ func New(rules Rules, state *statev1.NotifyState) *Digest {
 // State returns what the next digest needs. The caller must not keep it beyond its next call.
 func (d *Digest) State() *statev1.NotifyState { return d.state }
 
-// Advance notes that all reports before the cursor are counted.
-func (d *Digest) Advance(cursor string) { d.state.Cursor = cursor }
-
 // Take counts a report. It reports whether the rules want it.
 func (d *Digest) Take(r *spexv1.Report, now time.Time) bool { return d.take(r, 0, now) }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
+	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/node/diskspace"
 	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/server/tracing"
@@ -150,7 +151,7 @@ before you start the node again.`,
 	f.Float64Var(&o.space.Low, "space-low", space.Low, "`percent` of the disk: with less free, the node transfers its leaderships, and the cluster may refuse writes; 0: never")
 	f.Float64Var(&o.space.Stop, "space-stop", space.Stop, "`percent` of the disk: with less free, the node stops its shards")
 	o.memory.flags(f)
-	cli.DurationVar(f, &o.deadAfter, "dead-after", cluster.DefaultDeadAfter, "`time` of silence after which a new cluster replaces the replicas of a node; if it is shorter than a restart, each restart copies data")
+	cli.DurationVar(f, &o.deadAfter, "dead-after", catalog.DefaultDeadAfter, "`time` of silence after which a new cluster replaces the replicas of a node; if it is shorter than a restart, each restart copies data")
 	cli.DurationVar(f, &o.stabilise, "stabilise", cluster.DefaultStabilise, "`time` for which a new replica must keep up before it gets a vote")
 	f.IntVar(&o.moves, "moves", cluster.DefaultPlaceConcurrent, "`number` of shards whose replicas move at the same time")
 	o.copyRate = transport.DefaultCopyRate
@@ -197,8 +198,8 @@ func (o *serverOptions) validate() error {
 		return cli.Usagef("--expect %d: use 0 to %d", o.expect, ring.MaxMembers)
 	case o.shards < 0 || o.shards > ring.MaxShards:
 		return cli.Usagef("--shards %d: use 1 to %d, or 0 for two for each server of --expect", o.shards, ring.MaxShards)
-	case o.deadAfter < cluster.MinDeadAfter || o.deadAfter > cluster.MaxDeadAfter:
-		return cli.Usagef("--dead-after %s: use %s to %s", o.deadAfter, cluster.MinDeadAfter, cluster.MaxDeadAfter)
+	case o.deadAfter < catalog.MinDeadAfter || o.deadAfter > catalog.MaxDeadAfter:
+		return cli.Usagef("--dead-after %s: use %s to %s", o.deadAfter, catalog.MinDeadAfter, catalog.MaxDeadAfter)
 	case o.stopDelay < 0 || o.stopDelay > maxStopDelay:
 		return cli.Usagef("--stop-delay %s: use 0s to %s", o.stopDelay, maxStopDelay)
 	case o.stabilise < time.Millisecond || o.stabilise > time.Hour:
