@@ -9,7 +9,7 @@ import (
 )
 
 // The digest in a manifest comes from the command that took the backup, which may be older than its cluster. A command encodes the
-// fields that it does not know after all others. That changes no byte if later fields have higher numbers.
+// fields that it does not know after all others. That changes no byte if later fields have higher numbers, which .ci/compatible demands.
 //
 // RuleDeadline is the one exception: feature level 9 added the fields 40 and 41 to it, and release 5a22e39 knows 520 and 521.
 
