@@ -89,8 +89,13 @@ func (c *catalogReplica) tryOldestLevel(ctx context.Context) error {
 	}
 	voters, _ := c.group.Members()
 	for _, cmd := range commandsForOldestLevel(c.machine.Nodes(), voters) {
-		if _, err := c.propose(ctx, cmd); err != nil {
+		// A former leader must not pass the commands on: they could replace what a node has registered since.
+		resp, err := c.proposeHere(ctx, cmd)
+		if err != nil {
 			return err
+		}
+		if refused := refusal.FromDetail(resp.GetError()); refused != nil {
+			return refused
 		}
 	}
 	return nil

@@ -56,11 +56,8 @@ func recoverCommand(at int64) *statev1.Command {
 }
 
 func (l recoveryLogger) logInCatalog(g *shard.Group, at int64, propose proposeFirst) error {
-	level := l.node.catalog.writeLevel()
-	if level < feature.Recovery {
-		return nil
-	}
-	g.SetFeatureLevel(level)
+	// This node is the only voter, so an outdated catalog is about to take the oldest level anyway.
+	g.SetFeatureLevel(max(l.node.catalog.writeLevel(), feature.Oldest))
 	if err := propose(recoverCommand(at)); err != nil {
 		return err
 	}
@@ -80,18 +77,17 @@ func (l recoveryLogger) logInShard(ctx context.Context, g *shard.Group, at int64
 		return nil
 	}
 	machine := l.state.Shard()
-	level := max(catalog.writeLevel(), machine.Level())
-	g.SetFeatureLevel(level)
+	g.SetFeatureLevel(max(catalog.writeLevel(), machine.Level(), feature.Oldest))
 	if restore := catalog.machine.Restored(); restore.GetRevision() > machine.Restored().GetRevision() {
 		if err := propose(&statev1.Command{Kind: &statev1.Command_FollowRestore{FollowRestore: restore}}); err != nil {
 			return err
 		}
 	}
-	if machine.Restored().GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING || level < feature.Accounts {
+	if machine.Restored().GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING {
 		return nil
 	}
 	l.node.log.Info("the shard was recovered: it serves when it has recorded the loss", "shard", g.ID())
-	for more := level >= feature.Recovery; more; more = machine.CheckLoaded() != nil {
+	for more := true; more; more = machine.CheckLoaded() != nil {
 		if err := propose(recoverCommand(at)); err != nil {
 			return err
 		}

@@ -37,8 +37,7 @@ func (n *Node) removalLoop(ctx context.Context) {
 		}
 		// The catalog may not show a removal here: the node may have been removed before it
 		// ever received the catalog.
-		// The registration also gives the catalog the zone.
-		if led && (slices.Contains(voters, self) || slices.Contains(nonvoters, self)) && !n.zoneUnlisted() {
+		if led && (slices.Contains(voters, self) || slices.Contains(nonvoters, self)) {
 			continue
 		}
 		call, cancel := context.WithTimeout(ctx, n.cfg.RouteBudget)

@@ -16,12 +16,6 @@ func (n *Node) listing() *statev1.Node {
 	return node
 }
 
-// zoneUnlisted reports whether the catalog should have another zone for this node.
-func (n *Node) zoneUnlisted() bool {
-	listed, known := n.catalog.machine.Node(n.cfg.Self.GetId())
-	return known && listed.GetZone() != n.cfg.Zone
-}
-
 // assess adds to a status what the planner finds in it: the zones that the cluster cannot lose, and whether it needs
 // more shards.
 func (n *Node) assess(status *spexv1.GetStatusResponse) {
