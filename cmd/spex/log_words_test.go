@@ -25,7 +25,7 @@ func TestLogsHaveInstancesAndSteps(t *testing.T) {
 			}
 		}
 	}
-	s.says("log info log.csv -o json", 0, `"reading the case from`, `"1 event is identical`)
+	s.says("log info log.csv -o json", 0, `"reading the instance from`, `"1 step is identical`)
 
 	s.write("log.csv", logText("case,event,time|[1;2],pay,@1|null,pay,@2"))
 	s.says("log info log.csv", 0, `the instance from "case", the activity from "event"`, "--case,", `case: "null" was read as an instance`)

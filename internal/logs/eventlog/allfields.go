@@ -56,7 +56,7 @@ func isFieldName(name string) bool {
 }
 
 func (l *Log) noteLeftOut(column, why string) {
-	l.notes.say("the column %.80q was not searched for rules: %s", column, phrase(why))
+	l.notes.say("the column %.80q was not searched for rules: %s", column, why)
 }
 
 // noteLeftOutAttributes names the first attribute of the traces, and of the events, that takeOther has not kept.
@@ -67,7 +67,7 @@ func (l *Log) noteLeftOutAttributes() {
 	}
 	for _, key := range []string{s.own.leftOut, s.values.leftOut} {
 		if key != "" {
-			l.noteLeftOut(key, fmt.Sprintf("only %d attributes of a trace or event are, with keys of one line and up to %d bytes", spec.MaxMetaKeys, maxValueBytes))
+			l.noteLeftOut(key, fmt.Sprintf("only %d attributes of a trace or step are, with keys of one line and up to %d bytes", spec.MaxMetaKeys, maxValueBytes))
 		}
 	}
 }

@@ -128,7 +128,7 @@ func (l *Log) openBook(a *archive) error {
 func keep(list []note) notes {
 	n := notes{list: slices.Clone(list), at: make(map[string]int)}
 	for i, note := range list {
-		n.at[note.released.one] = i
+		n.at[note.one] = i
 	}
 	return n
 }

@@ -137,17 +137,17 @@ func (s *tableSource) checkCases() error {
 		if e := d.several; e.n > 0 && (d.single.n > 0 || strings.HasPrefix(name, "ocel:")) {
 			return s.log.fail(e.line, nil, fmt.Sprintf("%s: %q names several cases, so this %s", name, e.text, isOCEL), "write a row for each case of an event; or "+flattenOCEL)
 		} else if e.n > 0 {
-			say("%s: %q is a list (line %d), and was read as one case: if it names several cases, write a row for each", name, e.text, e.line)
+			say("%s: %q is a list (line %d), and was read as one instance: if it names several instances, write a row for each", name, e.text, e.line)
 		}
 		if e := d.rounded; !d.exact && (e.n > 2 || len(e.text) > exactDigits+2) {
-			say("%s: all long numbers end in zeros, as %s does (line %d): a program may have rounded them, so that several cases were read as one; export that column as text",
+			say("%s: all long numbers end in zeros, as %s does (line %d): a program may have rounded them, so that several instances were read as one; export that column as text",
 				name, e.text, e.line)
 		}
 		if e := d.nobody; e.n > 0 && len(s.cases) > 1 {
-			say("%s: %q was read as a case (line %d): if it stands for a missing value, --where %q passes over such rows", name, e.text, e.line, name+"!="+e.text)
+			say("%s: %q was read as an instance (line %d): if it stands for a missing value, --where %q passes over such rows", name, e.text, e.line, name+"!="+e.text)
 		}
 		if at := slices.IndexFunc(d.joined, s.joinsCases); at >= 0 {
-			say("%s: %q names several cases (line %d), and was read as a case of its own: write a row for each case of an event", name, d.joined[at].text, d.joined[at].line)
+			say("%s: %q names several instances (line %d), and was read as an instance of its own: write a row for each instance of a step", name, d.joined[at].text, d.joined[at].line)
 		}
 	}
 	s.noteOtherCases()
@@ -183,14 +183,14 @@ func (s *tableSource) noteOtherCases() {
 	}
 	hint := "--case names another column"
 	if len(s.otherCases) > 0 {
-		hint = fmt.Sprintf("the case may be %s, which --case names", quoted(s.otherCases))
+		hint = fmt.Sprintf("the instance may be %s, which --case names", quoted(s.otherCases))
 	}
 	name := plain(s.cols.Case)
 	isCall := strings.HasSuffix(name, "requestid") || strings.HasSuffix(name, "traceid")
 	switch {
 	case single >= 3 && single*10 >= len(s.cases)*9 && len(s.whereAt) == 0:
-		s.log.notes.say("%d of %d cases have a single event, so %q may not identify the case; %s", single, len(s.cases), s.log.Columns().Case, phrase(hint))
+		s.log.notes.say("%d of %d instances have a single step, so %q may not identify the instance; %s", single, len(s.cases), s.log.Columns().Case, hint)
 	case isCall && s.log.opts.Columns.Case == "" && len(s.otherCases) > 0:
-		s.log.notes.say("%q may identify a call; %s", s.cols.Case, phrase(hint))
+		s.log.notes.say("%q may identify a call; %s", s.cols.Case, hint)
 	}
 }

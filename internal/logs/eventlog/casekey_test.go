@@ -69,8 +69,8 @@ func TestListsOfCases(t *testing.T) {
 		{"only lists of several", "ocel:activity,ocel:type:item\npack,\"['i1', 'i2']\"\n", flat, refused, ocel},
 		{"arrays of PostgreSQL", "order_id,event\n{1},order\n\"{1,2}\",pay\n", Options{}, refused, "export:3: order_id: \"{1,2}\" " + ocel},
 		{"arrays of JSON", `[{"order_id":["a"],"event":"order"},{"order_id":["a","b"],"event":"pay"}]`, Options{}, refused, ocel},
-		{"without brackets", "order_id,event\n1,order\n1;2,pay\n", Options{}, "1: order\n1;2: pay\n", `"1;2" names several cases (line 3)`},
-		{"a key of two parts", "order_id;event\n[7,1];order\n[7,1];pay\n", Options{}, "[7,1]: order pay\n", "is a list (line 2), and was read as one case"},
+		{"without brackets", "order_id,event\n1,order\n1;2,pay\n", Options{}, "1: order\n1;2: pay\n", `"1;2" names several instances (line 3)`},
+		{"a key of two parts", "order_id;event\n[7,1];order\n[7,1];pay\n", Options{}, "[7,1]: order pay\n", "is a list (line 2), and was read as one instance"},
 		{"an empty list", "order_id,event\n[1],order\n[],ping\n", Options{}, "[1]: order\n", `it has "[]" for "order_id"`},
 		{"a name with a comma", "case;event\nLee, Ann;order\nLee, Bob;order\n", Options{}, "Lee, Ann: order\nLee, Bob: order\n", ""},
 	})

@@ -67,7 +67,7 @@ func (c Counts) String() string {
 	if unit == "event" { // the outputs say "step", but what is passed over is none
 		unit = "record"
 	}
-	return string(plural(c.Read, unit, unit+"s")) + ": " + strings.Join(parts, ", ")
+	return plural(c.Read, unit, unit+"s") + ": " + strings.Join(parts, ", ")
 }
 
 // Skipped reports whether anything was passed over that may have been an event.

@@ -53,6 +53,6 @@ func (s *tableSource) countDuplicate(line int) {
 		return
 	}
 	s.duplicates++
-	const advice = ", as when a shipper resends or exports overlap. If such lines are one event, they can cause false deviations: --skip-duplicates counts them once"
-	s.log.notes.count("1 event is identical to another one in every field"+advice, "%d events are identical to another one in every field"+advice, line)
+	const advice = ", as when a shipper resends or exports overlap. If such lines are one step, they can cause false deviations: --skip-duplicates counts them once"
+	s.log.notes.count("1 step is identical to another one in every field"+advice, "%d steps are identical to another one in every field"+advice, line)
 }

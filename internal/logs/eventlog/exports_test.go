@@ -98,9 +98,9 @@ func TestTimesThatAreNotRead(t *testing.T) {
 func TestCallsAreNoCases(t *testing.T) {
 	const singles = "a: order\nb: pay\nc: order\n"
 	checkExports(t, []export{
-		{"requests", "request_id,cart_id,event\na,1,order\nb,1,pay\nc,2,order\n", Options{}, singles, `3 of 3 cases have a single event, so "request_id" may not identify the case; the case may be "cart_id"`},
+		{"requests", "request_id,cart_id,event\na,1,order\nb,1,pay\nc,2,order\n", Options{}, singles, `3 of 3 instances have a single step, so "request_id" may not identify the instance; the instance may be "cart_id"`},
 		{"traces", "trace_id,userKey,event\na,1,order\nb,1,pay\nc,2,order\n", Options{}, singles, `"userKey"`},
-		{"traces of several lines", "traceId,bookingRef,event\na,1,order\na,1,pay\nb,1,ship\nb,1,close\n", Options{}, "a: order pay\nb: ship close\n", `"traceId" may identify a call; the case may be "bookingRef"`},
+		{"traces of several lines", "traceId,bookingRef,event\na,1,order\na,1,pay\nb,1,ship\nb,1,close\n", Options{}, "a: order pay\nb: ship close\n", `"traceId" may identify a call; the instance may be "bookingRef"`},
 		{"a column that the user named", "uuid,event\na,order\nb,pay\nc,order\n", Options{Columns: Columns{Case: "uuid"}}, singles, "--case names another column"},
 		{"JSON", `[{"requestId":"a","job":{"ref":1},"event":"order"},{"requestId":"b","job":{"ref":1},"event":"pay"}]`, Options{}, refused, `it may be "requestId", "job.ref"`},
 		{"the right column", "request_id,cart_id,event\na,1,order\nb,1,pay\n", Options{Columns: Columns{Case: "cart_id"}}, paid, ""},
@@ -159,13 +159,13 @@ func TestTimesThatStandForNone(t *testing.T) {
 	var exports []export
 	for _, zero := range []string{"0001-01-01 00:00:00 +0000 UTC", "0001-01-01T00:00:00+01:00", "1970-01-01T00:00:00Z", "1970-01-01 01:00:00+01", "1969-12-31 19:00:00-05",
 		"1900-01-01 00:00:00.000", "1753-01-01 00:00:00", "1899-12-30", "1601-01-01T00:00:00Z", "9999-12-31 23:59:59.9999999", "0", "-infinity", "0000-00-00T00:00:00Z"} {
-		exports = append(exports, export{zero, log(zero), Options{}, "1: order pay ship\n", "1 event has no time (first in line 3)"})
+		exports = append(exports, export{zero, log(zero), Options{}, "1: order pay ship\n", "1 step has no time (first in line 3)"})
 	}
 	checkExports(t, append(exports,
 		export{"a simulation", times("1970-01-01 02:00Z", "1970-01-01 00:00Z"), Options{}, paid, ""},
 		export{"a longer simulation", times("1971-05-01 02:00Z", "1970-01-01 00:00Z"), Options{}, paid, ""},
 		export{"an old event", times("2026-03-02 09:00Z", "1971-01-01 00:00Z"), Options{}, paid, ""},
-		export{"XES", xes(strings.Replace(trace("1", "order 01", "pay 02"), "2024-01-01", "0001-01-01", 1)), Options{}, paid, "1 event has no time:timestamp"},
+		export{"XES", xes(strings.Replace(trace("1", "order 01", "pay 02"), "2024-01-01", "0001-01-01", 1)), Options{}, paid, "1 step has no time:timestamp"},
 	))
 }
 
@@ -203,7 +203,7 @@ func TestNamesOfZones(t *testing.T) {
 func TestFooters(t *testing.T) {
 	const rows, passed = "order,1,2026-03-02 09:00\npay,1,2026-03-02 09:05\n", "passed over, such as"
 	checkExports(t, []export{
-		{"SQL Server", "event,order_id,time\n" + rows + "\n(2 rows affected)\n\nCompletion time: 2026-03-02T10:00:00\n", Options{}, paid, "2 rows without a case and a time were " + passed},
+		{"SQL Server", "event,order_id,time\n" + rows + "\n(2 rows affected)\n\nCompletion time: 2026-03-02T10:00:00\n", Options{}, paid, "2 rows without an instance and a time were " + passed},
 		{"psql", " event | order_id\n-------+---------\n order | 1\n pay   | 1\n(2 rows)\n", Options{}, paid, passed},
 		{"MySQL", "event\torder_id\tbooked\n" + strings.ReplaceAll(rows, ",", "\t") + "2 rows in set (0.00 sec)\n", Options{}, paid, passed},
 		{"Oracle, the time first", "booked,event,order_id\n2026-03-02 09:05,pay,1\n2026-03-02 09:00,order,1\n\n2 rows selected.\n", Options{}, paid, passed},

@@ -141,7 +141,7 @@ func (l *Log) read(name, text string, line int) (string, error) {
 // noteValues keeps the notes about the value that was read last.
 func (l *Log) noteValues(line int) {
 	for _, note := range l.values.TakeNotes() {
-		l.notes.add(noteText{one: note}, line)
+		l.notes.count(note, "", line)
 	}
 }
 

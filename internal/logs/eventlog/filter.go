@@ -45,7 +45,7 @@ func (p *period) filter(l *Log, yield func(Case) bool) func(Case) bool {
 	return func(c Case) bool {
 		at := c.begins()
 		if at.IsZero() && !always {
-			l.notes.count("1 case without a time was passed over", "%d cases without a time were passed over", 0)
+			l.notes.count("1 instance without a time was passed over", "%d instances without a time were passed over", 0)
 		} else if always || !at.Before(p.from) && (p.to.IsZero() || at.Before(p.to)) {
 			if n++; n > p.skip {
 				more := yield(c)

@@ -252,7 +252,7 @@ func (g *guesser) guessCase() {
 		}
 	}
 	g.maybe["case"] = candidates
-	g.take("case", &g.cols.Case, at)
+	g.take("instance", &g.cols.Case, at)
 }
 
 // guessActivity finds the column of the activity. A table without one may have states alone: those of a column that the user
@@ -294,7 +294,7 @@ func (g *guesser) guessTime() {
 	if at < 0 && len(candidates) == 0 {
 		g.cols.Timestamp = ""
 		if g.cols.Sequence == "" {
-			g.found = append(g.found, "no times, so the events keep the order of the file")
+			g.found = append(g.found, "no times, so the steps keep the order of the file")
 		}
 	}
 }

@@ -191,7 +191,7 @@ func (s *tableSource) checkClocks(rows [][]string) error {
 	if len(withClocks) == 0 {
 		finer := slices.DeleteFunc(withDates, func(at int) bool { return hasDays(rows, at) })
 		if len(finer) > 0 && s.log.opts.Columns.Timestamp == "" && s.cols.Timestamp != DefaultTimestamp {
-			s.log.notes.say("%q has no time of day, and %s has: --timestamp names the column with the time of the events", s.cols.Timestamp, quoted(s.namesOf(finer)))
+			s.log.notes.say("%q has no time of day, and %s has: --timestamp names the column with the time of the steps", s.cols.Timestamp, quoted(s.namesOf(finer)))
 		}
 		return nil
 	}

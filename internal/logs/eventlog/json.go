@@ -192,10 +192,10 @@ func (t *jsonTable) passBad(bad *jsonrecords.Error) error {
 	l.counts.pass(Bad, 1, bad.Line)
 	l.noteBad(bad.Line)
 	if bad.Hides > 0 {
-		l.notes.count("events are missing, since a damaged object hides those that follow in its line", "", bad.Line)
+		l.notes.count("steps are missing, since a damaged object hides those that follow in its line", "", bad.Line)
 	}
 	if hint := t.psql.hint(); hint != "" {
-		l.notes.say("events may be missing, since %s", phrase(hint))
+		l.notes.say("steps may be missing, since %s", hint)
 	}
 	return nil
 }

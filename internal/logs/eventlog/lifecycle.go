@@ -140,16 +140,16 @@ func (l *lifecycles) mark(activity uint32, kind byte) {
 func (l *lifecycles) note(n *notes) {
 	switch {
 	case l.passed > 0:
-		n.say("%d of %s passed over: --lifecycle %s leaves them out", l.passed, plural(l.events, "event was", "events were"), l.want)
+		n.say("%d of %s passed over: --lifecycle %s leaves them out", l.passed, plural(l.events, "step was", "steps were"), l.want)
 	case l.want == LifecycleComplete || l.want == LifecycleStart:
 		if l.told == 0 {
-			n.say("no event has a %s, so --lifecycle %s leaves out none", DefaultLifecycle, l.want)
+			n.say("no step has a %s, so --lifecycle %s leaves out none", DefaultLifecycle, l.want)
 		}
 	case l.want != "":
 	case l.complete > 0 && l.start > 0 && l.repeats > 0:
-		n.say("%d of %d events start an activity and %d complete one, so activities follow themselves %d times: --lifecycle complete reads only the completed ones",
+		n.say("%d of %d steps start an activity and %d complete one, so activities follow themselves %d times: --lifecycle complete reads only the completed ones",
 			l.start, l.events, l.complete, l.repeats)
 	case l.both:
-		n.say("%d of %d events start an activity and %d complete one: --lifecycle complete reads only the completed ones", l.start, l.events, l.complete)
+		n.say("%d of %d steps start an activity and %d complete one: --lifecycle complete reads only the completed ones", l.start, l.events, l.complete)
 	}
 }

@@ -60,9 +60,9 @@ func (s *tableSource) locate() error {
 	switch {
 	case s.guessed == "":
 	case s.cols.Timestamp == "" && s.cols.Sequence == "": // nothing confirms the order of the file
-		l.notes.say("%s", phrase(s.guessed))
+		l.notes.say("%s", s.guessed)
 	default:
-		l.notes.mention("%s", phrase(s.guessed))
+		l.notes.mention("%s", s.guessed)
 	}
 	if err := s.findZones(rows); err != nil {
 		return err

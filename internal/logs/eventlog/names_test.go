@@ -13,7 +13,7 @@ func TestNamesThatLookTheSame(t *testing.T) {
 		{"activities of a table", "l.csv", "case,activity,time\n1," + composed + ",2026-03-02\n1," + apart + ",2026-03-03\n1," + apart + ",2026-03-04\n",
 			"1: " + composed + "@2 " + composed + "@3 " + composed + "@4\n", sameName},
 		{"activities that are all apart", "l.csv", "case,activity,time\n1," + apart + ",2026-03-02\n1," + apart + ",2026-03-03\n", "1: " + apart + "@2 " + apart + "@3\n", ""},
-		{"cases", "l.csv", "case,activity,time\n" + apart + ",a,2026-03-02\n" + composed + ",b,2026-03-03\n", apart + ": a@2 b@3\n", "cases whose letters"},
+		{"cases", "l.csv", "case,activity,time\n" + apart + ",a,2026-03-02\n" + composed + ",b,2026-03-03\n", apart + ": a@2 b@3\n", "instances whose letters"},
 		{"XES", "l.xes", xes(trace("1", composed+" 02", apart+" 03")), "1: " + composed + "@3 " + composed + "@3\n", sameName},
 		{"capitals", "l.csv", "case,activity,time\n1,Pay,2026-03-02\n1,pay,2026-03-03\n1,ship,2026-03-04\n", "1: Pay@2 pay@3 ship@4\n",
 			`1 activity differs only in capital letters or blanks from another one, such as "Pay" and "pay"`},
@@ -29,7 +29,7 @@ func TestNamesThatLookTheSame(t *testing.T) {
 
 // Rows that are doubled throughout the file are read, and a note tells it.
 func TestDoubledRows(t *testing.T) {
-	const doubled = "have the case, activity and time of another one"
+	const doubled = "have the instance, activity and time of another one"
 	head := "case,activity,time\n"
 	once := "1,order,2026-03-02 09:05\n1,pay,2026-03-02 10:00\n1,ship,2026-03-03 10:00\n"
 	days := "1,call,2026-03-02\n1,call,2026-03-02\n1,order,2026-03-02\n1,pay,2026-03-02\n1,ship,2026-03-03\n"
@@ -37,11 +37,11 @@ func TestDoubledRows(t *testing.T) {
 		name, text string
 		want       string
 	}{
-		{"an export that was appended to itself", head + once + once, "3 events are identical"},
-		{"a join of tables", "case,activity,time,item\n1,order,2026-03-02 09:05,a\n1,pay,2026-03-02 09:05,a\n1,order,2026-03-02 09:05,b\n1,pay,2026-03-02 09:05,b\n", "2 of 4 events " + doubled + " (first in line 4)"},
+		{"an export that was appended to itself", head + once + once, "3 steps are identical"},
+		{"a join of tables", "case,activity,time,item\n1,order,2026-03-02 09:05,a\n1,pay,2026-03-02 09:05,a\n1,order,2026-03-02 09:05,b\n1,pay,2026-03-02 09:05,b\n", "2 of 4 steps " + doubled + " (first in line 4)"},
 		{"none", head + once, ""},
 		{"one call too many on a day", head + days, ""},
-		{"days, each twice", head + days + days, "6 events are identical"},
+		{"days, each twice", head + days + days, "6 steps are identical"},
 		{"starts and ends", "case,activity,time,lifecycle\n1,a,2026-03-02 09:05,start\n1,a,2026-03-02 09:05,complete\n", ""},
 		{"no times", "case,activity\n1,a\n1,a\n", ""},
 	} {
@@ -58,13 +58,13 @@ func TestHourThatOccursTwice(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const order, wrong = "the order of the file says which time is meant", "so the order of events may be wrong"
+	const order, wrong = "the order of the file says which time is meant", "so the order of steps may be wrong"
 	for _, tc := range []struct {
 		name, rows string // each row is CASE ACTIVITY CLOCK
 		want       string
 		note       string
 	}{
-		{"oldest first", "1 a 01:30,1 b 02:50,1 c 02:10,1 d 02:20,1 e 03:05", "a 23:30 b 00:50 c 01:10 d 01:20 e 02:05", "3 events are in the hour that occurs twice when summer time ends (first in line 3): " + order},
+		{"oldest first", "1 a 01:30,1 b 02:50,1 c 02:10,1 d 02:20,1 e 03:05", "a 23:30 b 00:50 c 01:10 d 01:20 e 02:05", "3 steps are in the hour that occurs twice when summer time ends (first in line 3): " + order},
 		{"newest first", "1 e 03:05,1 c 02:10,1 b 02:50,1 a 01:30", "a 23:30 b 00:50 c 01:10 e 02:05", order},
 		{"once around", "1 a 02:10,1 b 02:50,1 c 03:00", "a 00:10 b 00:50 c 02:00", order},
 		{"in no order", "1 a 02:50,1 b 02:10,1 c 01:00,1 d 05:00,1 e 04:00", "c 23:00 b 00:10 a 00:50 e 03:00 d 04:00", wrong},
@@ -101,7 +101,7 @@ func TestHourThatIsSkipped(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const want = "2 events have a time that clocks in Europe/Berlin skip when summer time begins (first in line 3)"
+	const want = "2 steps have a time that clocks in Europe/Berlin skip when summer time begins (first in line 3)"
 	for rows, isSkipped := range map[string]bool{
 		"1,a,2026-03-29 01:50\n1,b,2026-03-29 02:10\n1,c,2026-03-29 02:50\n1,d,2026-03-29 03:10\n":  true,
 		"1,a,2026-03-29 01:59\n1,b,2026-03-29 03:00\n1,c,2026-03-29T01:30Z\n1,d,2026-03-29 04:10\n": false,

@@ -1,59 +1,26 @@
 package eventlog
 
 import (
-	"cmp"
 	"fmt"
-	"regexp"
-	"slices"
 )
 
 // notes are what a reader guessed, decided or passed over, in the order of the first occurrence.
 type notes struct {
 	list []note
-	at   map[string]int // by released.one
+	at   map[string]int // by note.one
 }
 
 // note is a sentence about a log.
 type note struct {
-	// released speaks of cases and events, as JSON must. shown speaks of instances and steps.
-	released, shown noteText
-	n, line         int
+	// one is the sentence about one occurrence. A note that counts may have many, the sentence about several, with a %d for their number.
+	one, many string
+	n, line   int
 	// routine is set if the note only says how the file was read, and leaves no doubt.
 	routine bool
 }
 
-// noteText has the sentence about one occurrence, and for a note that counts also that about several, with a %d for their number.
-type noteText struct{ one, many string }
-
-// phrase is a part of a sentence that has users' text only in double quotes.
-type phrase string
-
-var (
-	// logWord also matches quotations and flags, so that the words in them stay.
-	logWord   = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|--[a-z-]+|\b(?:a case|an event|cases?|events?)\b`)
-	spexWords = map[string]string{"a case": "an instance", "case": "instance", "cases": "instances", "an event": "a step", "event": "step", "events": "steps"}
-)
-
-// Reword writes instances and steps for the cases and events in a sentence that programs know in its released form. The sentence may
-// have users' text only in double quotes.
-func Reword(text string) string {
-	return logWord.ReplaceAllStringFunc(text, func(word string) string { return cmp.Or(spexWords[word], word) })
-}
-
-// say adds a sentence, unless it is there already. Arguments count as users' text, unless they are phrases.
-func (n *notes) say(format string, args ...any) {
-	added := n.add(noteText{one: fmt.Sprintf(format, args...)}, 0)
-	if added == nil {
-		return
-	}
-	reworded := slices.Clone(args)
-	for i, arg := range args {
-		if p, ours := arg.(phrase); ours {
-			reworded[i] = Reword(string(p))
-		}
-	}
-	added.shown.one = fmt.Sprintf(Reword(format), reworded...)
-}
+// say adds a sentence, unless it is there already.
+func (n *notes) say(format string, args ...any) { n.count(fmt.Sprintf(format, args...), "", 0) }
 
 // mention is say for a routine note.
 func (n *notes) mention(format string, args ...any) {
@@ -61,32 +28,23 @@ func (n *notes) mention(format string, args ...any) {
 	n.list[n.at[fmt.Sprintf(format, args...)]].routine = true
 }
 
-// count counts an occurrence in a line. one and many are as in noteText, and have users' text only in double quotes.
+// count counts an occurrence in a line. one and many are as in note. The note names the line of the first occurrence, unless that is 0.
 func (n *notes) count(one, many string, line int) {
-	if added := n.add(noteText{one, many}, line); added != nil {
-		added.shown = noteText{Reword(one), Reword(many)}
-	}
-}
-
-// add counts an occurrence of a sentence that is shown as it is, and returns the note if it is new. The note names the line of the
-// first occurrence, unless that is 0.
-func (n *notes) add(text noteText, line int) *note {
-	if i, known := n.at[text.one]; known {
+	if i, known := n.at[one]; known {
 		n.list[i].n++
-		return nil
+		return
 	}
 	if n.at == nil {
 		n.at = make(map[string]int)
 	}
-	n.at[text.one] = len(n.list)
-	n.list = append(n.list, note{released: text, shown: text, n: 1, line: line})
-	return &n.list[len(n.list)-1]
+	n.at[one] = len(n.list)
+	n.list = append(n.list, note{one: one, many: many, n: 1, line: line})
 }
 
-func (n note) sentence(f noteText) string {
-	text, at := f.one, "line"
-	if f.many != "" && n.n > 1 {
-		text, at = fmt.Sprintf(f.many, n.n), "first in line"
+func (n note) sentence() string {
+	text, at := n.one, "line"
+	if n.many != "" && n.n > 1 {
+		text, at = fmt.Sprintf(n.many, n.n), "first in line"
 	}
 	if n.line > 0 {
 		text += fmt.Sprintf(" (%s %d)", at, n.line)
@@ -99,24 +57,16 @@ func (n note) sentence(f noteText) string {
 func (l *Log) Notes() []string {
 	out := make([]string, len(l.notes.list))
 	for i, n := range l.notes.list {
-		out[i] = n.sentence(n.released)
+		out[i] = n.sentence()
 	}
 	return out
 }
 
-// ShownNotes returns the Notes for people.
-func (l *Log) ShownNotes() (out []string) {
-	for _, n := range l.notes.list {
-		out = append(out, n.sentence(n.shown))
-	}
-	return out
-}
-
-// Doubts returns the ShownNotes about what was passed over or is not certain.
+// Doubts returns the Notes about what was passed over or is not certain.
 func (l *Log) Doubts() (out []string) {
 	for _, n := range l.notes.list {
 		if !n.routine {
-			out = append(out, n.sentence(n.shown))
+			out = append(out, n.sentence())
 		}
 	}
 	return out

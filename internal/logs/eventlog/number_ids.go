@@ -75,7 +75,7 @@ func (s *tableSource) noteSpelling(r record, c *tableCase) {
 	switch {
 	case written != first:
 		l.spellings.merged = true
-		l.notes.say("the ids %s (line %d) and %s (line %d) were read as one case: %s", first, c.line, written, r.line, HintNumberIDs)
+		l.notes.say("the ids %s (line %d) and %s (line %d) were read as one instance: %s", first, c.line, written, r.line, HintNumberIDs)
 	case written != c.id && l.spellings.noteNext:
 		l.spellings.noteNext = false
 		l.notes.say("the id %s (line %d) names the instance %s, unless an instance %[1]s exists: %[4]s", written, r.line, c.id, HintNumberIDs)

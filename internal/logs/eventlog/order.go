@@ -85,13 +85,13 @@ func (s *tableSource) sortByCase(form forms) (*byCase, error) {
 	}
 	s.inOrder = s.findDirection(b, &twice)
 	if missing.n > 0 {
-		place := ": events without one stay behind the event above them"
+		place := ": steps without one stay behind the step above them"
 		if s.cols.Sequence != "" {
 			place = ""
 		} else if b.newestFirst {
-			place = ": events without one stay behind the event below them, since the newest events come first in the file"
+			place = ": steps without one stay behind the step below them, since the newest steps come first in the file"
 		}
-		s.log.notes.say("%s no time (first in line %d)%s", plural(missing.n, "event has", "events have"), missing.line, phrase(place))
+		s.log.notes.say("%s no time (first in line %d)%s", plural(missing.n, "step has", "steps have"), missing.line, place)
 	}
 	twice.place(s, b)
 	return b, nil
@@ -158,7 +158,7 @@ func (s *tableSource) findDirection(b *byCase, twice *repeatedHour) (inOrder boo
 		earlier, later = s.countTurns()
 	}
 	if b.newestFirst = earlier > 0 && later*few <= earlier; b.newestFirst && equal > 0 && s.cols.Sequence == "" {
-		s.log.notes.say("the newest events come first in the file, so it was read backwards: of events with the same time, the last in the file is the first")
+		s.log.notes.say("the newest steps come first in the file, so it was read backwards: of steps with the same time, the last in the file is the first")
 	}
 	return inOrder
 }
@@ -253,7 +253,7 @@ func (s *tableSource) noteRepeated(read int) {
 		share = 3
 	}
 	if n := s.repeated.n; n > s.duplicates && n*share >= read && !s.life.both {
-		s.log.notes.say("%d of %d events have the case, activity and time of another one (first in line %d): rows may be doubled, for example by a join of tables, and each counts as an event",
+		s.log.notes.say("%d of %d steps have the instance, activity and time of another one (first in line %d): rows may be doubled, for example by a join of tables, and each counts as a step",
 			n, read, s.repeated.line)
 	}
 }
@@ -323,8 +323,8 @@ func (s *tableSource) passOverTotals() {
 			s.log.counts.pass(Remark, 1, int(e.line))
 		}
 		s.cases[e.of] = tableCase{}
-		s.log.notes.count("the last row was passed over: it has no time and a case of its own, as totals have",
-			"the last %d rows were passed over: they have no time and a case of their own, as totals have", line)
+		s.log.notes.count("the last row was passed over: it has no time and an instance of its own, as totals have",
+			"the last %d rows were passed over: they have no time and an instance of their own, as totals have", line)
 	}
 	s.events.n = first
 }

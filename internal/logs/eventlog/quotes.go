@@ -135,7 +135,7 @@ func (s *tableSource) checkSpan(r record) error {
 		return s.log.fail(r.line, nil, fmt.Sprintf("a double quote is closed only in line %d, and the lines up to there look like steps", r.line+r.more), hintStray)
 	}
 	if whole > 1 {
-		const hint = " lines with as many fields as the header: if these are events, --quotes none reads them"
+		const hint = " lines with as many fields as the header: if these are steps, --quotes none reads them"
 		s.log.notes.count("1 quoted field has"+hint, "%d quoted fields have"+hint, r.line)
 	}
 	return nil

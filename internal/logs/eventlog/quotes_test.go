@@ -24,7 +24,7 @@ func TestStrayQuotes(t *testing.T) {
 		{"JSON in a column", remarks("\t", `{"a": "b"}`, `"a": 1`, `["x"]`), Options{}, all, text},
 		{"two, with commas", remarks(",", `"call first`, "", `pipe 2"`), Options{}, refused, "export:2: a double quote is closed only in line 4, and " + enclosed},
 		{"two, with semicolons and no times", "order_id;event;remark\n1;order;\"a\n1;pay;b\"\n", Options{}, refused, enclosed},
-		{"two in different cases, without times", "order_id;event;remark\n1;order;\"a\n2;pay;b\"\n", Options{}, "1: order\n", "if these are events, --quotes none reads them"},
+		{"two in different cases, without times", "order_id;event;remark\n1;order;\"a\n2;pay;b\"\n", Options{}, "1: order\n", "if these are steps, --quotes none reads them"},
 		{"a quoted word first, with commas", remarks(",", `"red" please`, "", ""), Options{}, refused, "--quotes none"},
 		{"two in one line, with commas", "order_id,a,b,event,c\n1,\"x,y\",order,z\n", Options{}, refused, "only if its double quotes are text; --quotes none"},
 		{"a quoted comma, and the last cell left out", "order_id,a,event,time,c\n1,\"x,y\",order,2026-03-02\n", Options{}, "1: order\n", ""},

@@ -91,7 +91,7 @@ func (s *tableSource) noteUnreadRival(rows [][]string, at int) {
 		}
 	}
 	if 2*unread > len(rows) && s.soundsLikeTime(at) && !s.isOtherTime(at) {
-		s.log.notes.say("%q may also be the time of the events, and was not compared with %q: %v", s.header[at], s.cols.Timestamp, why)
+		s.log.notes.say("%q may also be the time of the steps, and was not compared with %q: %v", s.header[at], s.cols.Timestamp, why)
 	}
 }
 

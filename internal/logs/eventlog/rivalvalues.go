@@ -127,7 +127,7 @@ func (s *tableSource) settleRivals() {
 	for _, r := range s.rivals {
 		if r.ofEvents && r.varies && !s.kept.wanted {
 			name := s.header[r.at]
-			s.log.notes.say("%q may also be the time of the events: choose with %s or %s", name, s.log.TimeOption(), s.timeOption(name, r.clockAt))
+			s.log.notes.say("%q may also be the time of the steps: choose with %s or %s", name, s.log.TimeOption(), s.timeOption(name, r.clockAt))
 		}
 	}
 	s.kept.times = slices.DeleteFunc(s.kept.times, func(t *rivalTimes) bool { return !t.varies && s.rivals[0].varies })

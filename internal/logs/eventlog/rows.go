@@ -45,7 +45,7 @@ func (s *tableSource) add(r record) error {
 		}
 	}
 	if len(s.moreCase) == 0 && s.paddedCases.see(raw(row, s.caseAt), id, n, known) {
-		s.log.notes.count("cases that differ only in blanks were read as one", "", line)
+		s.log.notes.count("instances that differ only in blanks were read as one", "", line)
 	}
 	return s.addEvent(r, n, activity)
 }
@@ -157,12 +157,12 @@ func (s *tableSource) irregular(row []string, line int, id, activity string) (Re
 		s.log.notes.count("1 empty row was passed over", "%d empty rows were passed over", line)
 		return Empty, nil
 	case activity == "" && (id == "" || untimed):
-		s.log.notes.count("1 row without an activity and a case or time was passed over, such as a total",
-			"%d rows without an activity and a case or time were passed over, such as totals", line)
+		s.log.notes.count("1 row without an activity and an instance or time was passed over, such as a total",
+			"%d rows without an activity and an instance or time were passed over, such as totals", line)
 		return Remark, nil
 	case id == "" && untimed && (s.timeAt >= 0 || isCSV && len(row) == 1):
-		s.log.notes.count("1 row without a case and a time was passed over, such as a total",
-			"%d rows without a case and a time were passed over, such as totals", line)
+		s.log.notes.count("1 row without an instance and a time was passed over, such as a total",
+			"%d rows without an instance and a time were passed over, such as totals", line)
 		return Remark, nil
 	case len(row) > s.width && !isBlank(row[s.width:]), isCSV && len(row) <= s.lastNeeded():
 		if !s.log.opts.SkipBadLines {

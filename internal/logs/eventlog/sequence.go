@@ -177,10 +177,10 @@ func (s *tableSource) isTied(a, b uint32) bool {
 // noteSequence tells where the column of Columns.Sequence does not look like one.
 func (s *tableSource) noteSequence(backwards tallied) {
 	if backwards.n > 0 {
-		s.log.notes.say("%s earlier than the event before (first in line %d): the order of %q counts", plural(backwards.n, "event is", "events are"), backwards.line, s.cols.Sequence)
+		s.log.notes.say("%s earlier than the step before (first in line %d): the order of %q counts", plural(backwards.n, "step is", "steps are"), backwards.line, s.cols.Sequence)
 	}
 	if n := s.sequences[0].same; n > 0 {
-		s.log.notes.say("%s the same %q as the event before: there the times give the order, and then the file", plural(n, "event has", "events have"), s.cols.Sequence)
+		s.log.notes.say("%s the same %q as the step before: there the times give the order, and then the file", plural(n, "step has", "steps have"), s.cols.Sequence)
 	}
 }
 
@@ -193,19 +193,19 @@ func (s *tableSource) noteOrder(ties tallied) {
 		s.settling = s.header[q.at]
 	}
 	s.sequences = nil
-	option := phrase(fmt.Sprintf("--sequence %q orders the events by it", s.settling))
+	option := fmt.Sprintf("--sequence %q orders the steps by it", s.settling)
 	if q.disagree.n > 0 {
-		say("%q puts %s into another order than the times (first in line %d): %s", s.settling, plural(q.disagree.n, "event", "events"), q.disagree.line, option)
+		say("%q puts %s into another order than the times (first in line %d): %s", s.settling, plural(q.disagree.n, "step", "steps"), q.disagree.line, option)
 	}
 	if q.reversing.n > 0 {
-		say("%q puts %s into another order than the file (first in line %d): %s", s.settling, plural(q.reversing.n, "event", "events"), q.reversing.line, option)
+		say("%q puts %s into another order than the file (first in line %d): %s", s.settling, plural(q.reversing.n, "step", "steps"), q.reversing.line, option)
 	}
 	if ties.n == 0 {
 		return
 	}
-	same := phrase(fmt.Sprintf("%s the same time as the event before (first in line %d)", plural(ties.n, "event has", "events have"), ties.line))
+	same := fmt.Sprintf("%s the same time as the step before (first in line %d)", plural(ties.n, "step has", "steps have"), ties.line)
 	if !s.inOrder {
-		same += ", and the file has the events in no order of time"
+		same += ", and the file has the steps in no order of time"
 	}
 	switch {
 	case s.settling == "":

@@ -19,21 +19,21 @@ func TestEqualTimes(t *testing.T) {
 	const asFile, right, open = "1: pay order ship\n", "1: order pay ship\n", "which came first is not certain, and the order of the file counts; --sequence names a column"
 	const late = "id,order_id,event,time\n1,1,order,2026-03-02 09:01\n2,1,pay,2026-03-02 09:00\n3,1,ship,2026-03-02 10:00\n"
 	checkExports(t, []export{
-		{"no column settles it", log("note", "a", "b", "c"), Options{}, asFile, "1 event has the same time as the event before (first in line 3): " + open},
-		{"a version", log("version", 2, 1, 3), Options{}, asFile, `"version" puts 1 event into another order than the file (first in line 3): --sequence "version"`},
+		{"no column settles it", log("note", "a", "b", "c"), Options{}, asFile, "1 step has the same time as the step before (first in line 3): " + open},
+		{"a version", log("version", 2, 1, 3), Options{}, asFile, `"version" puts 1 step into another order than the file (first in line 3): --sequence "version"`},
 		{"an identifier", log("history_id", 17, 16, 40), Options{}, asFile, `--sequence "history_id"`},
 		{"one that agrees", log("id", 1, 2, 3), Options{}, asFile, `"id" agrees with it`},
 		{"one that stays the same", log("version", 4, 4, 4), Options{}, asFile, open},
 		{"one that is no number", log("id", 2, 1, "x"), Options{}, asFile, open},
-		{"one against the times", late, Options{}, asFile, `"id" puts 1 event into another order than the times (first in line 2)`},
+		{"one against the times", late, Options{}, asFile, `"id" puts 1 step into another order than the times (first in line 2)`},
 		{"one against a file without times", "seq,order_id,event\n2,1,pay\n1,1,order\n", Options{}, "1: pay order\n", `--sequence "seq"`},
 
 		{"numbers", log("n", 10, 9, 11), by("n"), right, ""},
 		{"numbers of a data frame", log("n", "0.0", "-1.0", "1.0"), by("n"), right, ""},
 		{"large numbers", log("n", "9007199254740993", "9007199254740992", "9007199254740994"), by("n"), right, ""},
 		{"ULIDs", log("n", "01JNB2", "01JNAZ", "01JNC0"), by("n"), right, ""},
-		{"numbers against the times", late, by("id"), right, `1 event is earlier than the event before (first in line 3): the order of "id" counts`},
-		{"a number twice", log("n", 1, 1, 2), by("n"), asFile, `1 event has the same "n" as the event before`},
+		{"numbers against the times", late, by("id"), right, `1 step is earlier than the step before (first in line 3): the order of "id" counts`},
+		{"a number twice", log("n", 1, 1, 2), by("n"), asFile, `1 step has the same "n" as the step before`},
 		{"no times", "n,order_id,event\n2,1,pay\n1,1,order\n", by("n"), paid, ""},
 		{"a number is missing", log("n", 2, "", 3), by("n"), refused, "export:3: n is empty"},
 		{"texts of several lengths", log("n", "b", "aa", "c"), by("n"), refused, `export:3: n: "aa" is no place in a sequence`},

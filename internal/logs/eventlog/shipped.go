@@ -27,7 +27,7 @@ func (s *tableSource) unpackFirst(first []jsonrecords.Record) ([]jsonrecords.Rec
 		s.noteUnreadInner(field, outerPaths, innerPaths)
 		return first, nil
 	}
-	s.log.notes.mention("reading the events from the JSON in %q", field)
+	s.log.notes.mention("reading the steps from the JSON in %q", field)
 	s.json.packed = &field
 	kept := first[:0]
 	for _, r := range first {
@@ -93,7 +93,7 @@ func (s *tableSource) noteUnreadInner(field jsonrecords.Path, outer, inner []str
 	cases := slices.Concat(usual.cases...)
 	at := slices.IndexFunc(inner, func(path string) bool { return s.depthIn(cases, path) >= 0 && column(outer, path) < 0 })
 	if at >= 0 && s.log.opts.Columns.Case == "" {
-		s.log.notes.say("%q has JSON as text, which was not read: if that has the events, give --case %q", field, inner[at])
+		s.log.notes.say("%q has JSON as text, which was not read: if that has the steps, give --case %q", field, inner[at])
 	}
 }
 

@@ -30,7 +30,7 @@ func TestOldAndNewStates(t *testing.T) {
 		{"beside a plain status", "order_id,status,from_status,to_status\n1,open,new,paid\n", Options{}, "1: open\n", ""},
 		{"beside a plain status, named", "order_id,status,from_status,to_status\n1,open,new,paid\n", Options{Columns: Columns{State: "to_status"}}, "1: new:paid\n", ""},
 		{"a reserved name", alone("old_status", "new_status") + "2,__internal__,new\n", Options{}, refused, "export:5: cannot be a state"},
-		{"XES", xes(traceOf("1", named("concept:name pay", "a new", "b paid"))), Options{Columns: Columns{FromState: "a", State: "b"}}, "1: new:pay>paid\n", "no event has a time"},
+		{"XES", xes(traceOf("1", named("concept:name pay", "a new", "b paid"))), Options{Columns: Columns{FromState: "a", State: "b"}}, "1: new:pay>paid\n", "no step has a time"},
 	})
 }
 

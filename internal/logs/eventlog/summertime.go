@@ -48,7 +48,7 @@ func (w *wallClock) again(sec int64, zone *time.Location) (first, later int64) {
 func (w *wallClock) note(n *notes, zone *time.Location) {
 	if w.skipped.n > 0 {
 		n.say("%s a time that clocks in %s skip when summer time begins (first in line %d), so their order may be wrong: is the zone the right one?",
-			plural(w.skipped.n, "event has", "events have"), zone, w.skipped.line)
+			plural(w.skipped.n, "step has", "steps have"), zone, w.skipped.line)
 	}
 }
 
@@ -80,11 +80,11 @@ func (r *repeatedHour) place(s *tableSource, b *byCase) {
 	if len(r.later) == 0 {
 		return
 	}
-	which := "the first time is meant, so the order of events may be wrong: export the times with their zone"
+	which := "the first time is meant, so the order of steps may be wrong: export the times with their zone"
 	if s.inOrder {
 		which = "the order of the file says which time is meant"
 	}
-	s.log.notes.say("%s in the hour that occurs twice when summer time ends (first in line %d): %s", plural(len(r.later), "event is", "events are"), r.line, phrase(which))
+	s.log.notes.say("%s in the hour that occurs twice when summer time ends (first in line %d): %s", plural(len(r.later), "step is", "steps are"), r.line, which)
 	if !s.inOrder {
 		return
 	}

@@ -39,8 +39,8 @@ func TestSheetsOfPeople(t *testing.T) {
 		{"psql", " case | activity |    time\n------+----------+------------\n 1    | order    | 2026-03-02\n 2    | order    | 2026-03-02\n 1    | pay      | 2026-03-12\n(3 rows)\n", "the line of dashes below the header was passed over"},
 		{"day numbers", "case,activity,time\n1,order,46083.378472\n2,order,46083.4\n1,pay,46093\n", ""},
 		{"a column of its own for the time of day", "case,activity,date,clock\n1,pay,02.03.2026,10:00\n2,order,02.03.2026,09:00\n1,order,02.03.2026,09:05\n", `the time from "date", the time of day from "clock"`},
-		{"no times", "case,activity\n1,order\n2,order\n1,pay\n", "no times, so the events keep the order"},
-		{"some times are missing", "case,activity,time\n1,order,\n2,order,2026-03-02\n1,pay,2026-03-12\n", "1 event has no time"},
+		{"no times", "case,activity\n1,order\n2,order\n1,pay\n", "no times, so the steps keep the order"},
+		{"some times are missing", "case,activity,time\n1,order,\n2,order,2026-03-02\n1,pay,2026-03-12\n", "1 step has no time"},
 		{"a German sheet", "Vorgang;Tätigkeit;Zeitpunkt\n1;order;02.03.2026 09:05\n2;order;02.03.2026 09:05\n1;pay;12.03.2026 10:00\n", `the activity from "Tätigkeit"`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -104,8 +104,8 @@ func TestOrderOfSheets(t *testing.T) {
 		{"one day", "case,activity,time\n1,order,2026-03-03\n1,pay,2026-03-03\n", "", "1: order@2 pay@3\n", open},
 		{"a day among times", "case,activity,time\n1,order,2026-03-03 09:00\n1,pay,2026-03-03\n", "", "1: pay@3 order@2\n", "1 row has " + days + " (first in line 3)"},
 		{"one day, in no order", "case,activity,time\n1,approve,2026-03-04\n1,create,2026-03-01\n1,order,2026-03-04\n", "", "1: create@3 approve@2 order@4\n",
-			"1 event has the same time as the event before (first in line 4), and the file has the events in no order"},
-		{"a time is missing, newest first", "case,activity,time\n1,pay,2026-03-04 10:00\n1,check,\n1,order,2026-03-04 09:00\n", "", "1: order@4 check@3 pay@2\n", "stay behind the event below them, since the newest"},
+			"1 step has the same time as the step before (first in line 4), and the file has the steps in no order"},
+		{"a time is missing, newest first", "case,activity,time\n1,pay,2026-03-04 10:00\n1,check,\n1,order,2026-03-04 09:00\n", "", "1: order@4 check@3 pay@2\n", "stay behind the step below them, since the newest"},
 		{"midnight", "case,activity,time\n1,order,20260303090000\n1,pay,20260304000000\n", "", "1: order@2 pay@3\n", ""},
 		{"a time of day is missing", "case,activity,date,clock\n1,order,2026-03-03,09:00\n1,pay,2026-03-03,\n", "", "1: pay@3 order@2\n", days},
 		{"the time of day by its name", "case,activity,date,end,time\n1,pay,2026-03-03,12:00,10:00\n1,order,2026-03-03,13:00,09:00\n", "", "1: order@3 pay@2\n", `the time of day from "time"`},

@@ -69,7 +69,7 @@ func (s *tableSource) findCase(r record) (n int, known bool, err error) {
 	}
 	id = strings.Clone(id) // a part of the record would keep all of it
 	if n, known = findAlike(&s.casesAs, s.byCase, id); known {
-		l.notes.say("cases whose letters have their accents stored in different ways were read as one")
+		l.notes.say("instances whose letters have their accents stored in different ways were read as one")
 		return n, true, nil
 	}
 	if err := l.spend(caseBytes+len(id), line); err != nil {

@@ -169,11 +169,11 @@ func unpadded(header []string) []string {
 	return names
 }
 
-func plural(n int, one, many string) phrase {
+func plural(n int, one, many string) string {
 	if n == 1 {
-		return phrase("1 " + one)
+		return "1 " + one
 	}
-	return phrase(fmt.Sprintf("%d %s", n, many))
+	return fmt.Sprintf("%d %s", n, many)
 }
 
 func (s *tableSource) columns() Columns { return s.cols }

@@ -162,7 +162,7 @@ func (c *timeColumn) note(n *notes) {
 		return
 	}
 	if c.clocks > 0 && c.days.n > 0 {
-		n.say("%s a date without a time of day (first in line %d): such events come before the others of their day",
+		n.say("%s a date without a time of day (first in line %d): such steps come before the others of their day",
 			plural(c.days.n, "row has", "rows have"), c.days.line)
 	}
 }

@@ -244,7 +244,7 @@ func (s *xesSource) countEvent() {
 		s.log.counts.pass(NotSelected, 1, s.scan.Line)
 	default:
 		s.log.counts.pass(Misplaced, 1, s.scan.Line)
-		s.log.notes.count("1 event was passed over: it stands within another element than a trace", "%d events were passed over: they stand within other elements than traces", s.scan.Line)
+		s.log.notes.count("1 step was passed over: it stands within another element than a trace", "%d steps were passed over: they stand within other elements than traces", s.scan.Line)
 	}
 }
 
@@ -391,10 +391,10 @@ func (s *xesSource) beginning(id string) (begin *Begin, err error) {
 func (s *xesSource) note() {
 	say := s.log.notes.say
 	if t := s.unnamed; t.n > 0 {
-		say("%s no %s (first in line %d): the case is called by its position, such as trace-1", plural(t.n, "trace has", "traces have"), s.cols.Case, t.line)
+		say("%s no %s (first in line %d): the instance is called by its position, such as trace-1", plural(t.n, "trace has", "traces have"), s.cols.Case, t.line)
 	}
 	if t := s.empty; t.n > 0 {
-		say("%s no events (first in line %d)", plural(t.n, "trace has", "traces have"), t.line)
+		say("%s no steps (first in line %d)", plural(t.n, "trace has", "traces have"), t.line)
 	}
 	s.noteStrays()
 	s.xesEvents.note()

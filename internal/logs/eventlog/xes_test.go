@@ -47,35 +47,35 @@ func TestXESOfAllKinds(t *testing.T) {
 		want       string
 	}{
 		{"no times", xes(traceOf("1", named("concept:name b"), named("concept:name a"))), Options{},
-			"1: b@4 a@5\nno event has a time:timestamp: the order of the file counts"},
+			"1: b@4 a@5\nno step has a time:timestamp: the order of the file counts"},
 		{"some times, and an empty one", xes(traceOf("1", named("concept:name a", "time:timestamp 2026-01-02"), named("concept:name b"), named("concept:name c", "time:timestamp "))), Options{},
-			"1: a@4 b@5 c@6\n2 events have no time:timestamp (first in line 5): the order of the file counts"},
+			"1: a@4 b@5 c@6\n2 steps have no time:timestamp (first in line 5): the order of the file counts"},
 		{"times that go back", xes(trace("1", "A 02", "B 01", "C 03")), Options{},
-			"1: A@3 B@3 C@3\n1 event is earlier than the event before (first in line 3): the order of the file counts, as XES wants it"},
+			"1: A@3 B@3 C@3\n1 step is earlier than the step before (first in line 3): the order of the file counts, as XES wants it"},
 		{"traces without names", xes("<trace>" + named("concept:name a", "time:timestamp 2026-01-02") + "</trace>" + traceOf("x", named("concept:name a", "time:timestamp 2026-01-02")) + "<trace/>"), Options{Prefix: "p-"},
-			"p-trace-1: a@3\np-x: a@5\np-trace-3:\n2 traces have no concept:name (first in line 3): the case is called by its position, such as trace-1\n1 trace has no events (first in line 7)"},
+			"p-trace-1: a@3\np-x: a@5\np-trace-3:\n2 traces have no concept:name (first in line 3): the instance is called by its position, such as trace-1\n1 trace has no steps (first in line 7)"},
 		{"events outside traces join their trace", xes(traceOf("1", named("concept:name a", "time:timestamp 2026-01-02")) + named("concept:name b", "case:concept:name 1", "time:timestamp 2026-01-03") +
 			named("concept:name c", "case:concept:name 2", "time:timestamp 2026-01-03") + named("concept:name d")), Options{},
-			"1: a@4 b@6\n2: c@7\n1 event was passed over (first in line 8): outside of traces, an event needs the attribute case:concept:name"},
+			"1: a@4 b@6\n2: c@7\n1 step was passed over (first in line 8): outside of traces, a step needs the attribute case:concept:name"},
 		{"only events, with the attribute of the case", xes(named("concept:name a", "order 7", "time:timestamp 2026-01-02") + named("concept:name b", "order 7", "time:timestamp 2026-01-02")), Options{Columns: Columns{Case: "order"}}, "7: a@3 b@4\n"},
 		{"start and complete", xes(traceOf("1", both...)), Options{Columns: Columns{}},
-			"1: pay@4 pay@5 ship@6 ship@7\nno event has a time:timestamp: the order of the file counts\n" +
-				"2 of 4 events start an activity and 2 complete one, so activities follow themselves 2 times: --lifecycle complete reads only the completed ones"},
-		{"all", xes(traceOf("1", both...)), Options{Lifecycle: LifecycleAll}, "1: pay@4 pay@5 ship@6 ship@7\nno event has a time:timestamp: the order of the file counts"},
+			"1: pay@4 pay@5 ship@6 ship@7\nno step has a time:timestamp: the order of the file counts\n" +
+				"2 of 4 steps start an activity and 2 complete one, so activities follow themselves 2 times: --lifecycle complete reads only the completed ones"},
+		{"all", xes(traceOf("1", both...)), Options{Lifecycle: LifecycleAll}, "1: pay@4 pay@5 ship@6 ship@7\nno step has a time:timestamp: the order of the file counts"},
 		{"complete", xes(traceOf("1", append(both, named("concept:name end"))...)), Options{Lifecycle: LifecycleComplete},
-			"1: pay@5 ship@7 end@8\nno event has a time:timestamp: the order of the file counts\n2 of 5 events were passed over: --lifecycle complete leaves them out"},
+			"1: pay@5 ship@7 end@8\nno step has a time:timestamp: the order of the file counts\n2 of 5 steps were passed over: --lifecycle complete leaves them out"},
 		{"start", xes(traceOf("1", both...)), Options{Lifecycle: LifecycleStart},
-			"1: pay@4 ship@6\nno event has a time:timestamp: the order of the file counts\n2 of 4 events were passed over: --lifecycle start leaves them out"},
+			"1: pay@4 ship@6\nno step has a time:timestamp: the order of the file counts\n2 of 4 steps were passed over: --lifecycle start leaves them out"},
 		{"a classifier", xes(classifiers + traceOf("1", both...)), Options{Columns: Columns{Activity: "Activity"}},
-			"1: pay+start@4 pay+COMPLETE@5 ship+start@6 ship+complete@7\nno event has a time:timestamp: the order of the file counts"},
+			"1: pay+start@4 pay+COMPLETE@5 ship+start@6 ship+complete@7\nno step has a time:timestamp: the order of the file counts"},
 		{"a classifier with a quoted key", xes(classifiers + traceOf("1", `<event><string key="the resource" value="Ann"/><string key="concept:name" value="pay"/></event>`)), Options{Columns: Columns{Activity: "Who"}},
-			"1: Ann+pay@4\nno event has a time:timestamp: the order of the file counts"},
+			"1: Ann+pay@4\nno step has a time:timestamp: the order of the file counts"},
 		{"an attribute of the same name comes first", xes(classifiers + traceOf("1", named("concept:name pay", "Activity x"))), Options{Columns: Columns{Activity: "Activity"}},
-			"1: x@4\nno event has a time:timestamp: the order of the file counts"},
+			"1: x@4\nno step has a time:timestamp: the order of the file counts"},
 		{"several attributes", xes(traceOf("1", named("concept:name pay", "by ann"), named("concept:name pay"))), Options{MoreActivity: []string{"by"}},
-			"1: pay+ann@4 pay+@5\nno event has a time:timestamp: the order of the file counts"},
+			"1: pay+ann@4 pay+@5\nno step has a time:timestamp: the order of the file counts"},
 		{"XML 1.1, prefixes, comments, entities and other quotes", "<?xml version='1.1'?><!DOCTYPE log><x:log xmlns:x='u'><!-- <trace> --><x:trace><x:string key='concept:name' value='1'/>\n" +
-			"<x:event ><x:string value='a &amp; &#98;' key='concept:name' ></x:string></x:event></x:trace></x:log>", Options{}, "1: a & b@2\nno event has a time:timestamp: the order of the file counts"},
+			"<x:event ><x:string value='a &amp; &#98;' key='concept:name' ></x:string></x:event></x:trace></x:log>", Options{}, "1: a & b@2\nno step has a time:timestamp: the order of the file counts"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if got, err := readXES(tc.text, tc.opts); err != nil || got != tc.want {
@@ -156,7 +156,7 @@ func TestXESLateEvents(t *testing.T) {
 	if want := []int{maxAhead/2 + 1, maxAhead/2 + 1, maxAhead/2 + 2}; !slices.Equal(events, want) {
 		t.Errorf("events %v, want %v", events, want)
 	}
-	if notes := strings.Join(l.Notes(), "\n"); !strings.Contains(notes, "1 event was passed over") {
+	if notes := strings.Join(l.Notes(), "\n"); !strings.Contains(notes, "1 step was passed over") {
 		t.Errorf("notes %s", notes)
 	}
 }

@@ -293,12 +293,12 @@ func (x *xesEvents) list(id string) []Event {
 func (x *xesEvents) note() {
 	say := x.log.notes.say
 	if n := x.untimed; n.n > 0 && n.n == x.total {
-		say("no event has a %s: the order of the file counts", x.cols.Timestamp)
+		say("no step has a %s: the order of the file counts", x.cols.Timestamp)
 	} else if n.n > 0 {
-		say("%s no %s (first in line %d): the order of the file counts", plural(n.n, "event has", "events have"), x.cols.Timestamp, n.line)
+		say("%s no %s (first in line %d): the order of the file counts", plural(n.n, "step has", "steps have"), x.cols.Timestamp, n.line)
 	}
 	if n := x.backwards; n.n > 0 {
-		say("%s earlier than the event before (first in line %d): the order of the file counts, as XES wants it", plural(n.n, "event is", "events are"), n.line)
+		say("%s earlier than the step before (first in line %d): the order of the file counts, as XES wants it", plural(n.n, "step is", "steps are"), n.line)
 	}
 	x.zones.note(&x.log.notes, x.clock.zone)
 	x.life.note(&x.log.notes)

@@ -126,9 +126,9 @@ func (s *xesSource) yieldStrays(n int, yield func(Case) bool) error {
 func (s *xesSource) noteStrays() {
 	say := s.log.notes.say
 	if t := s.strays.nameless; t.n > 0 {
-		say("%s passed over (first in line %d): outside of traces, an event needs the attribute %s", plural(t.n, "event was", "events were"), t.line, s.strayKey())
+		say("%s passed over (first in line %d): outside of traces, a step needs the attribute %s", plural(t.n, "step was", "steps were"), t.line, s.strayKey())
 	}
 	if t := s.strays.late; t.n > 0 {
-		say("%s passed over (first in line %d): outside of traces, and the trace of the same case came long before", plural(t.n, "event was", "events were"), t.line)
+		say("%s passed over (first in line %d): outside of traces, and the trace of the same instance came long before", plural(t.n, "step was", "steps were"), t.line)
 	}
 }

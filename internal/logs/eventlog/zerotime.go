@@ -53,6 +53,6 @@ func (s *tableSource) dropZeroTimes() {
 		}
 	}
 	if dropped.n > 0 {
-		s.log.notes.say("%s a time that programs write where they have none, such as that in line %d: it counts as no time", plural(dropped.n, "event has", "events have"), dropped.line)
+		s.log.notes.say("%s a time that programs write where they have none, such as that in line %d: it counts as no time", plural(dropped.n, "step has", "steps have"), dropped.line)
 	}
 }

@@ -166,7 +166,7 @@ func (s *tableSource) readZone(text string, line int) uint16 {
 			return zone
 		}
 	}
-	s.log.notes.add(noteText{one: fmt.Sprintf("%s: a zone is not known, so its times were read as %s; %s", name, s.times.zone, advice)}, line)
+	s.log.notes.count(fmt.Sprintf("%s: a zone is not known, so its times were read as %s; %s", name, s.times.zone, advice), "", line)
 	return 0
 }
 

@@ -187,7 +187,7 @@ func (j *Judge) judge(trial *fsm.Trial, p *Plan, end time.Time, visit func(*fsm.
 // maxCaseFindings bounds the memory for one case: each finding needs about 2 KB until the case ends.
 const maxCaseFindings = 10_000
 
-const tooManyFindings = "the check of a case ends after about 10,000 deviations and unchecked rules: if it has the events of many cases, name another column with --case"
+const tooManyFindings = "the check of an instance ends after about 10,000 deviations and unchecked rules: if it has the steps of many instances, name another column with --case"
 
 // store stores the steps of a plan as a cluster would. It returns their number, with the first one, and why the next is refused.
 func (j *Judge) store(trial *fsm.Trial, p *Plan) (stored int, refusal string) {

@@ -251,7 +251,7 @@ func (f *LogFlags) setSelection(opts *eventlog.Options) (err error) {
 // PrintLogNotes prints what the reader guessed, decided or passed over. Call it once, after the log has
 // been read or has failed.
 func PrintLogNotes(a *cli.App, log *eventlog.Log) {
-	for _, note := range log.ShownNotes() {
+	for _, note := range log.Notes() {
 		a.Notef("%s", note)
 	}
 }

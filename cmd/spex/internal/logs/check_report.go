@@ -256,9 +256,6 @@ func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit
 			continue
 		}
 		t.Row(cli.Cell{Text: g.caption, Style: style}, g.Count, g.Cases, g.example(unit))
-		if logcheck.Kind(g.Finding) == logcheck.Refused && g.File == "" {
-			g.Reason = eventlog.Reword(g.Reason)
-		}
 		t.Note(g.Reason)
 		if g.Consequences > 0 {
 			t.Note(fmt.Sprintf("This led to %s.", cli.Plural(g.Consequences, "more forbidden step")))
