@@ -114,9 +114,6 @@ type Deviations struct {
 	Missing string
 	// Checked says what was checked during the drill, in a line for each specification.
 	Checked []string
-
-	// adjoining is set if Outside has only the time before the first fault.
-	adjoining bool
 }
 
 // InFaults counts the deviations in the windows of faults; 0 if d is nil.

@@ -9,10 +9,9 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// TestWindows: a deviation belongs to the last fault before it, until some time after the
-// end of that fault.
+// TestWindows: a deviation belongs to the last fault before it.
 func TestWindows(t *testing.T) {
-	w := NewWindows(ms(500))
+	w := NewAdjoiningWindows()
 	add := func(at int) { w.Add(Deviation{At: ms(at), Instance: "order"}) }
 	kill := Fault{Kind: Kill, Node: "payment", Service: true, Begin: ms(1000)}
 	add(999)
@@ -33,17 +32,17 @@ func TestWindows(t *testing.T) {
 	w.Tell(dropped)
 	add(9100)
 	got := w.Sorted([]Fault{kill, pause})
-	if len(got.ByFault) != 2 || got.ByFault[0].Count != 4 || got.ByFault[1].Count != 1 || got.Outside.Count != 3 {
+	if len(got.ByFault) != 2 || got.ByFault[0].Count != 5 || got.ByFault[1].Count != 2 || got.Outside.Count != 1 {
 		t.Fatalf("%+v", got)
 	}
-	if first := got.ByFault[0].First; len(first) != 4 || first[0].At != ms(1000) || first[3].At != ms(6400) {
+	if first := got.ByFault[0].First; len(first) != 5 || first[0].At != ms(1000) || first[4].At != ms(6400) {
 		t.Errorf("%+v", first)
 	}
 }
 
 // TestWindowsAreBounded: deviations beyond the limit are only counted.
 func TestWindowsAreBounded(t *testing.T) {
-	w := NewWindows(0)
+	w := NewAdjoiningWindows()
 	fault := Fault{Begin: 1}
 	w.Tell(fault)
 	for range MaxDeviations + 5 {
@@ -67,7 +66,7 @@ func TestReportDeviations(t *testing.T) {
 		{Kind: Pause, Node: "n1", Begin: ms(100), End: ms(110), Whole: ms(110)},
 	}
 	r := NewReport(&s.h, Check(&s.h, &s.final), faults)
-	w := NewWindows(ms(10))
+	w := NewAdjoiningWindows()
 	for _, f := range faults {
 		w.Tell(f)
 	}
@@ -83,7 +82,7 @@ func TestReportDeviations(t *testing.T) {
 	for _, want := range []string{
 		"kill   service payment  50ms", "kill service payment at 50ms, for 10ms: 12 deviations\n  process 7 was killed; process 9 runs now\n",
 		`  55ms  shop/order  o\x1b[1m#4  paid twice` + "\n      only once\n", "  and 2 more\n", "pause n1 at 100ms, for 10ms: no deviation\n",
-		"at any other time: no deviation\n", "SOME MAY BE MISSING: reports were dropped\n",
+		"before the first fault: no deviation\n", "SOME MAY BE MISSING: reports were dropped\n",
 	} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("there is no %q in\n%s", want, text.String())

@@ -33,11 +33,9 @@ func (r *Report) writeDeviations(b *strings.Builder) {
 		}
 		found.write(b, func(one Deviation) string { return r.describeWait(one, i) })
 	}
-	outside := "at any other time"
+	outside := "before the first fault"
 	if len(d.ByFault) == 0 {
 		outside = "during the drill"
-	} else if d.adjoining {
-		outside = "before the first fault"
 	}
 	fmt.Fprintf(b, "%s: %s\n", outside, d.Outside.summary())
 	d.Outside.write(b, func(Deviation) string { return "" })

@@ -7,13 +7,9 @@ import (
 	"time"
 )
 
-// Windows assigns deviations to faults by time. The window of a fault begins with the fault, and ends with the next one at the latest.
+// Windows assigns deviations to faults by time. The window of a fault begins with the fault, and ends with the next one.
 // The methods are safe for concurrent use.
 type Windows struct {
-	// after is how long a window lasts once everything is whole again, unless adjoining is set.
-	after     time.Duration
-	adjoining bool
-
 	mu sync.Mutex // guards the fields below
 	// windows has one window for each fault, in the order of the faults.
 	windows []*window
@@ -26,11 +22,8 @@ type window struct {
 	found Found
 }
 
-// NewWindows returns Windows whose windows end the given time after everything is whole again.
-func NewWindows(after time.Duration) *Windows { return &Windows{after: after} }
-
 // NewAdjoiningWindows returns Windows that leave no time between them: from the first fault on, every deviation belongs to a fault.
-func NewAdjoiningWindows() *Windows { return &Windows{adjoining: true} }
+func NewAdjoiningWindows() *Windows { return &Windows{} }
 
 // Tell records the beginning and the end of a fault. It can serve as Schedule.Tell.
 func (w *Windows) Tell(f Fault) {
@@ -52,14 +45,9 @@ func (w *Windows) Covers(at time.Duration) bool {
 // windowAt returns the window in which a time lies, or nil.
 func (w *Windows) windowAt(at time.Duration) *window {
 	for _, in := range slices.Backward(w.windows) {
-		f := in.fault
-		if at < f.Begin {
-			continue
-		}
-		if w.adjoining || f.End == 0 || at <= max(f.End, f.Whole)+w.after {
+		if at >= in.fault.Begin {
 			return in
 		}
-		break
 	}
 	return nil
 }
@@ -85,18 +73,16 @@ func (w *Windows) Add(d Deviation) {
 }
 
 // Sorted groups the deviations by the given faults, which must be in the order of their beginnings. Deviations in the window of any other
-// fault count as outside, but adjoining windows give them to the fault before.
+// fault go to the fault before.
 func (w *Windows) Sorted(faults []Fault) *Deviations {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	d := &Deviations{ByFault: make([]Found, len(faults)), Outside: w.outside.clone(), adjoining: w.adjoining}
+	d := &Deviations{ByFault: make([]Found, len(faults)), Outside: w.outside.clone()}
 	to := &d.Outside
 	for _, in := range w.windows {
 		i := slices.IndexFunc(faults, func(f Fault) bool { return f.Begin == in.fault.Begin })
 		if i >= 0 {
 			to = &d.ByFault[i]
-		} else if !w.adjoining {
-			to = &d.Outside
 		}
 		to.addAll(in.found)
 	}
