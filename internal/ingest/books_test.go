@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/testkit/seed"
@@ -33,7 +32,6 @@ type heard struct {
 
 func (r *rig) listen() *heard {
 	h := &heard{counts: map[lineKey]uint64{}, away: func() bool { return false }}
-	r.level = feature.Accounts
 	r.SetWatermark = func(_ context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -251,7 +249,7 @@ func checkBooks(t *testing.T, text string, seed uint64) {
 	if err := r.Pipeline.Run(ctx); err != nil && !errors.Is(err, errSourceBroke) {
 		t.Fatal(err)
 	}
-	stored := 0
+	stored := -r.marks
 	for _, offsets := range r.stored {
 		stored += len(offsets)
 	}

@@ -75,11 +75,7 @@ func (p output) Add(ctx context.Context, of *source.Record, step *spexv1.Transit
 		p.count(func(c *Counts) { c.Steps++ })
 	}
 	r := &source.Record{Place: of.Place, Key: []string{}, Time: of.Time, Database: of.Database, Transaction: of.Transaction}
-	unsent, err := p.pass([]*spexv1.TransitionRequest{step}, r, false)
-	if err != nil {
-		return err
-	}
-	return p.markApart(ctx, unsent, r)
+	return p.pass([]*spexv1.TransitionRequest{step}, r, false)
 }
 
 // Skip implements join.Output.

@@ -58,7 +58,7 @@ type listedMemo struct {
 
 // recallListed tells the books what earlier runs have counted. It returns nil if the run must do without a memo.
 func (p *Pipeline) recallListed(ctx context.Context) *listedMemo {
-	possible := p.Memos != nil && p.SetWatermark != nil && p.keepsAccounts
+	possible := p.Memos != nil && p.SetWatermark != nil && p.Look == nil
 	knowsVersions := len(p.specs.versions) == len(p.Mapping.Specs())
 	if !possible || !knowsVersions || !p.Mapping.Source.Abilities().ReadsAgain {
 		return nil

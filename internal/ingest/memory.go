@@ -24,9 +24,6 @@ const memoLane = lanes + 1
 // memory is the source.Memory of a Pipeline.
 type memory struct{ p *Pipeline }
 
-// Usable implements source.Memory.
-func (m memory) Usable() bool { return m.p.keepsMemos.Load() }
-
 // Recall implements source.Memory.
 func (m memory) Recall(ctx context.Context) ([]source.Memo, error) {
 	return m.recallOf(ctx, m.p.sourceName())

@@ -42,7 +42,6 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/join"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
@@ -78,7 +77,7 @@ type Options struct {
 	SetWatermark func(context.Context, *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error)
 	// Memos keeps what the source remembers. With nil, it remembers nothing.
 	Memos Memos
-	// Relaying is needed if the source has steps. Below feature.AllHoles, the marks for skipped records need it too.
+	// Relaying is needed if the source has steps.
 	Relaying Relaying
 	// MoreFollows keeps deadlines waiting at the end of the input.
 	MoreFollows bool
@@ -116,11 +115,6 @@ type Pipeline struct {
 	readings    readings
 	// recognised is when the cluster was last found to be that.
 	recognised atomic.Pointer[time.Time]
-	keepsMemos atomic.Bool
-	// level is the feature level of the cluster, and 0 with Look.
-	level atomic.Uint32
-	// keepsAccounts is set if the cluster took the counts of the books when the run began.
-	keepsAccounts bool
 	// opened counts the news of gaps.
 	opened    atomic.Int64
 	skipped   skipped
@@ -382,15 +376,6 @@ func (p *Pipeline) take(ctx context.Context, r *source.Record, stepsOf func(*map
 		return err
 	}
 	p.specs.refresh(ctx)
-	unsent, err := p.mapAndPass(r, stepsOf)
-	if err != nil {
-		return err
-	}
-	return p.markApart(ctx, unsent, r)
-}
-
-// mapAndPass is the part of take that needs the mapper. It returns the result of pass.
-func (p *Pipeline) mapAndPass(r *source.Record, stepsOf func(*mapping.Mapper) ([]*spexv1.TransitionRequest, error)) ([]*spexv1.TransitionRequest, error) {
 	p.mapMu.Lock()
 	defer p.mapMu.Unlock()
 	p.mapper.Outcome = mapping.Outcome{}
@@ -409,35 +394,35 @@ func (p *Pipeline) mapAndPass(r *source.Record, stepsOf func(*mapping.Mapper) ([
 			err = fmt.Errorf("%w (%s)", err, hint)
 		}
 		if err := p.badRecord(mapping.PlaceOf(r), err); err != nil {
-			return nil, err
+			return err
 		}
 		p.Export.note(counted.instance, Unchecked{Place: r.Place, Spec: counted.spec, What: "bad record", Why: err.Error()})
 	}
 	return p.pass(steps, r, p.mapper.Outcome.HasList)
 }
 
-// pass queues the steps and the marks of a record, or shows the steps to Look. It returns the marks that are left for markApart.
-func (p *Pipeline) pass(steps []*spexv1.TransitionRequest, r *source.Record, hasList bool) (unsent []*spexv1.TransitionRequest, err error) {
-	judged, marks := splitMarks(steps)
-	if p.level.Load() < feature.AllHoles {
-		steps, unsent = judged, marks
-	}
-	restrictToLevel(steps, p.level.Load())
+// pass queues the steps and the marks of a record, or shows the steps to Look.
+func (p *Pipeline) pass(steps []*spexv1.TransitionRequest, r *source.Record, hasList bool) error {
 	if p.Export != nil {
-		return unsent, p.Export.keep(steps, r, hasList)
+		return p.Export.keep(steps, r, hasList)
 	}
-	p.readings.attach(steps, r, hasList)
+	judged, _ := splitMarks(steps)
 	if p.Look == nil {
+		p.readings.attach(steps, r, hasList)
 		p.progress.saw(judged)
 		p.queue.add(steps, r)
-		return unsent, nil
+		return nil
 	}
-	for _, step := range steps {
+	for _, step := range judged {
+		if step.Reading.GetWholeHistory() { // these fields only serve the choice of the earliest beginning
+			step.FromState, step.After = "", nil
+		}
+		step.Reading = nil
 		if err := p.Look(r.Place, step); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return nil, nil
+	return nil
 }
 
 // Mark implements source.Sink.

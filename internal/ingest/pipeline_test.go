@@ -41,11 +41,12 @@ type rig struct {
 	// fails decides about each step. noSpec makes the specification missing.
 	fails  func(*spexv1.TransitionRequest) typesv1.Reason
 	noSpec bool
-	// id and level are those of the cluster.
-	id    string
-	level uint32
+	// id is the id of the cluster.
+	id string
 	// stored has the offsets of each instance.
 	stored map[string][]uint64
+	// marks counts the offsets in stored that are marks for skipped records.
+	marks int
 }
 
 type readFunc func(context.Context, source.Sink) error
@@ -61,7 +62,7 @@ func rigOf(t *testing.T, text string) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &rig{T: t, ended: make(chan error, 1), stored: map[string][]uint64{}}
+	r := &rig{T: t, id: "first", ended: make(chan error, 1), stored: map[string][]uint64{}}
 	r.failWith(0)
 	database := func(string) string { return "postgres://127.0.0.1/unused" }
 	if r.Pipeline, err = New(Options{Mapping: m, Getenv: database, Cluster: r, Log: slog.New(slog.NewTextHandler(r, nil))}); err != nil {
@@ -113,7 +114,7 @@ func (r *rig) logged(text string) (n int) {
 }
 
 func (r *rig) Version(context.Context) (v *spexv1.GetVersionResponse, _ error) {
-	r.with(func() { v = &spexv1.GetVersionResponse{ClusterId: r.id, ClusterFeatureLevel: r.level} })
+	r.with(func() { v = &spexv1.GetVersionResponse{ClusterId: r.id} })
 	return v, nil
 }
 
@@ -139,10 +140,13 @@ func (r *rig) TransitionBatch(_ context.Context, steps []*spexv1.TransitionReque
 			results = append(results, &spexv1.TransitionResult{Outcome: &spexv1.TransitionResult_Error{Error: &typesv1.ErrorDetail{Reason: reason, Message: "no"}}})
 			continue
 		}
-		if int64(s.Position.Major) < r.confirmed.Load() {
+		if s.Position != nil && int64(s.Position.Major) < r.confirmed.Load() {
 			r.Errorf("record %d was confirmed before it was stored", s.Position.Major)
 		}
-		r.stored[s.Id] = append(r.stored[s.Id], s.Position.Major)
+		r.stored[s.Id] = append(r.stored[s.Id], s.Position.GetMajor())
+		if s.Reading.GetSkipped() {
+			r.marks++
+		}
 		results = append(results, &spexv1.TransitionResult{Outcome: &spexv1.TransitionResult_Response{Response: &spexv1.StepResponse{Conformance: s.ToState}}})
 	}
 	return results, nil
@@ -320,7 +324,6 @@ func TestOutageOfTheSourceIsShown(t *testing.T) {
 func TestAnotherClusterGetsNoStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "")
-		r.id = "first"
 		r.failWith(typesv1.Reason_REASON_UNAVAILABLE)
 		r.start(30, true, ofTwenty)
 		pass(5100 * time.Millisecond)

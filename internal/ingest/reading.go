@@ -5,7 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/verdict/provenance"
@@ -30,12 +29,11 @@ type readings struct {
 	again int64
 	// severalStreams is set if the steps of an instance may be read in any order among several topics, partitions or files.
 	severalStreams bool
-	// shared has the messages that steps share. It is nil while the cluster does not know the field.
+	// shared has the messages that steps share.
 	shared atomic.Pointer[[allReadings]*typesv1.Reading]
-	// tellsCommits is set while the cluster knows Reading.database and the times of rows. commits and rows belong to attach.
-	tellsCommits atomic.Bool
-	commits      commitReadings
-	rows         rowReadings
+	// commits and rows belong to attach.
+	commits commitReadings
+	rows    rowReadings
 
 	// mu guards the fields below, which are for a run that reads again.
 	mu sync.Mutex
@@ -54,14 +52,12 @@ type debt struct {
 	until int64
 }
 
-// begin makes steps have readings from now on. recovered is the last recovery that the run knows of, and level the feature level of the
-// cluster.
-func (rs *readings) begin(recovered int64, level uint32) {
-	severalStreams := level >= feature.SeveralStreams && rs.severalStreams
+// begin makes steps have readings from now on. recovered is the last recovery that the run knows of.
+func (rs *readings) begin(recovered int64) {
 	var all [allReadings]*typesv1.Reading
 	for i := range all {
 		all[i] = &typesv1.Reading{First: i&firstStep != 0, Last: i&lastStep != 0, Mapping: rs.mapping.Checksum, Again: rs.again, Recovered: recovered}
-		all[i].SourceTime, all[i].SeveralStreams = i&sourceTime != 0, severalStreams && i&keyedByID == 0
+		all[i].SourceTime, all[i].SeveralStreams = i&sourceTime != 0, rs.severalStreams && i&keyedByID == 0
 		if skew := rs.mapping.ClockSkew; i&inOrder == 0 {
 			all[i].SkewMillis, all[i].AllowedSkewMillis = uint64(skew.Any.Milliseconds()), uint64(skew.Allowed.Milliseconds())
 		}
@@ -73,16 +69,10 @@ func (rs *readings) begin(recovered int64, level uint32) {
 // a list has no first step: an earlier copy may be stored only in part, and its elements may be events of their own.
 func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, hasList bool) {
 	shared := rs.shared.Load()
-	if shared == nil {
-		for _, step := range steps {
-			step.Reading = nil
-		}
-		return
-	}
 	if r.Ready != nil {
 		step := r.Ready.Step
 		step.Reading = rs.rows.of(shared[inOrder], r.Ready.Delivery)
-		if r.Database != 0 && rs.tellsCommits.Load() {
+		if r.Database != 0 {
 			step.Reading = rs.commits.of(inOrder, step.Reading, r, step.EventTime)
 		}
 		return
@@ -93,7 +83,7 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, 
 		rs.pass(rs.mapping.SourceOf(r.Position.Stream), r.Position.Offset)
 	}
 	var transaction *typesv1.Transaction
-	if r.Transaction.ID != "" && rs.tellsCommits.Load() {
+	if r.Transaction.ID != "" {
 		transaction = &typesv1.Transaction{Id: provenance.Clean(r.Transaction.ID, provenance.MaxName), Changes: provenance.Clean(r.Transaction.Changes, provenance.MaxChanges)}
 	}
 	for i, step := range steps {
@@ -126,14 +116,14 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, 
 			kind |= keyedByID
 		}
 		common := shared[kind]
-		if r.Database != 0 && rs.tellsCommits.Load() {
+		if r.Database != 0 {
 			common = rs.commits.of(kind, common, r, step.EventTime)
 		}
 		if step.Reading == nil && rs.again == 0 {
 			step.Reading = common
 			continue
 		}
-		step.Reading = merged(common, step.Reading, rs.tellsCommits.Load())
+		step.Reading = merged(common, step.Reading)
 		if rs.again == 0 {
 			continue
 		}
@@ -190,13 +180,10 @@ func (rs *readings) endsEarly() bool {
 }
 
 // merged returns a shared reading with what the mapping has said about a step, which may be nil. proto.Merge takes much longer.
-// The times of rows are left out unless withTimes is set.
-func merged(shared, own *typesv1.Reading, withTimes bool) *typesv1.Reading {
+func merged(shared, own *typesv1.Reading) *typesv1.Reading {
 	r := &typesv1.Reading{Existed: own.GetExisted(), EarlierState: own.GetEarlierState(), Skipped: own.GetSkipped()}
 	r.Deletion, r.FinishedIn, r.WholeHistory = own.GetDeletion(), own.GetFinishedIn(), own.GetWholeHistory()
-	if withTimes {
-		r.RowTime, r.RowTimeIsCreation, r.FallbackTime = own.GetRowTime(), own.GetRowTimeIsCreation(), own.GetFallbackTime()
-	}
+	r.RowTime, r.RowTimeIsCreation, r.FallbackTime = own.GetRowTime(), own.GetRowTimeIsCreation(), own.GetFallbackTime()
 	copyShared(r, shared)
 	return r
 }

@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/source"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -21,21 +20,19 @@ func TestStepsTellOfTheirCommits(t *testing.T) {
 	p := newRig(t, "").Pipeline
 	for _, tc := range []struct {
 		name         string
-		level        uint32
 		database     uint32
 		happened     time.Time
 		existed      bool
 		wantDatabase uint32
 		wantCommit   int64
 	}{
-		{name: "replicas that would halt", level: feature.Order - 1, database: 7, happened: commit.Add(-time.Hour)},
-		{name: "the time of the commit", level: feature.Order, database: 7, happened: commit, wantDatabase: 7},
-		{name: "another database", level: feature.Order, database: 8, happened: commit, wantDatabase: 8},
-		{name: "the time of a column", level: feature.Order, database: 8, happened: commit.Add(-time.Hour), wantDatabase: 8, wantCommit: commit.UnixNano()},
-		{name: "a row that existed", level: feature.Order, database: 8, happened: commit.Add(-time.Hour), existed: true, wantDatabase: 8, wantCommit: commit.UnixNano()},
-		{name: "no database", level: feature.Order, happened: commit.Add(-time.Hour)},
+		{name: "the time of the commit", database: 7, happened: commit, wantDatabase: 7},
+		{name: "another database", database: 8, happened: commit, wantDatabase: 8},
+		{name: "the time of a column", database: 8, happened: commit.Add(-time.Hour), wantDatabase: 8, wantCommit: commit.UnixNano()},
+		{name: "a row that existed", database: 8, happened: commit.Add(-time.Hour), existed: true, wantDatabase: 8, wantCommit: commit.UnixNano()},
+		{name: "no database", happened: commit.Add(-time.Hour)},
 	} {
-		p.follow(&spexv1.GetVersionResponse{ClusterFeatureLevel: tc.level}, commit)
+		p.readings.begin(0)
 		steps := stepAt(tc.happened)
 		if tc.existed {
 			steps[0].Reading = &typesv1.Reading{Existed: true}
@@ -53,7 +50,7 @@ func TestStepsTellOfTheirCommits(t *testing.T) {
 
 func TestCommitsCostNoAllocationForEachStep(t *testing.T) {
 	p := newRig(t, "").Pipeline
-	p.follow(&spexv1.GetVersionResponse{ClusterFeatureLevel: feature.Order}, time.Time{})
+	p.readings.begin(0)
 	record := &source.Record{Time: time.Unix(1_700_000_000, 0), Database: 7}
 	steps := stepAt(record.Time)
 	allocations := testing.AllocsPerRun(1000, func() {
@@ -69,19 +66,17 @@ func TestWhichStepsWaitForOtherStreams(t *testing.T) {
 	const topic = `{kafka: {brokers: ["127.0.0.1:1"], topics: [jobs]}}`
 	for _, c := range []struct {
 		name, source, key string
-		level             uint32
 		want              bool
 	}{
-		{"one file", "{jsonl: {file: jobs.log}}", "", feature.SeveralStreams, false},
-		{"a pattern", "{jsonl: {file: jobs-*.log}}", "", feature.SeveralStreams, true},
-		{"an earlier cluster", "{jsonl: {file: jobs-*.log}}", "", feature.SeveralStreams - 1, false},
-		{"no key", topic, "", feature.SeveralStreams, true},
-		{"another key", topic, "payment-4", feature.SeveralStreams, true},
-		{"the id as the key", topic, "job-17", feature.SeveralStreams, false},
-		{"the id without its prefix", topic, "17", feature.SeveralStreams, false},
+		{"one file", "{jsonl: {file: jobs.log}}", "", false},
+		{"a pattern", "{jsonl: {file: jobs-*.log}}", "", true},
+		{"no key", topic, "", true},
+		{"another key", topic, "payment-4", true},
+		{"the id as the key", topic, "job-17", false},
+		{"the id without its prefix", topic, "17", false},
 	} {
 		p := rigOf(t, "name: m\nsource: "+c.source+"\nsteps: [{spec: job, id: e.id, state: e.s}]").Pipeline
-		p.follow(&spexv1.GetVersionResponse{ClusterFeatureLevel: c.level}, time.Time{})
+		p.readings.begin(0)
 		steps := stepAt(time.Unix(1_700_000_000, 0))
 		steps[0].Id = "job-17"
 		p.readings.attach(steps, &source.Record{StreamKey: []byte(c.key)}, false)

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/wire/protocol"
@@ -105,18 +103,6 @@ func (r *readySteps) noteDelivered(results []*spexv1.TransitionResult) (isFirst 
 // relays reports whether this copy works on a source that has steps. It then repeats a watermark that stands still, as behind an open
 // transaction: gates wait for a relay that runs, and fail for one that has stopped.
 func (p *Pipeline) relays() bool { return p.ready != nil && p.Counts().Source.LagUnit != "" }
-
-// start returns nil if the cluster can take the steps. Below its level, a step that is kept aside would accuse its instance.
-func (r *readySteps) start(ctx context.Context) error {
-	v, err := r.p.Cluster.Version(ctx)
-	if err != nil {
-		return err
-	}
-	if v.GetClusterFeatureLevel() < feature.Outbox {
-		return fmt.Errorf("an outbox needs feature level %d: see 'spex cluster upgrade'", feature.Outbox)
-	}
-	return r.findSpecs(ctx)
-}
 
 func (r *readySteps) findSpecs(ctx context.Context) error {
 	names, err := SpecsOf(ctx, r.p.Relaying, r.p.Mapping)

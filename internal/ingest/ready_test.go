@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -24,6 +23,10 @@ type oneInstance struct {
 	Relaying
 	begun  bool
 	events []string
+}
+
+func (*oneInstance) Version(context.Context) (*spexv1.GetVersionResponse, error) {
+	return &spexv1.GetVersionResponse{ClusterId: "first"}, nil
 }
 
 func (c *oneInstance) TransitionBatch(_ context.Context, steps []*spexv1.TransitionRequest) (results []*spexv1.TransitionResult, _ error) {
@@ -93,7 +96,7 @@ func TestWhatBecomesOfReadySteps(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.recognised.Store(new(time.Now()))
+		p.meet(&spexv1.GetVersionResponse{ClusterId: "first"})
 		var all []item
 		for word := range strings.FieldsSeq(tt.steps) {
 			action, begins := strings.CutPrefix(word, "+")

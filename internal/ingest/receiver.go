@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -91,7 +90,7 @@ func (p receiver) MarkLost(ctx context.Context, loss *typesv1.CommitLoss, kept [
 		}
 		return err
 	}
-	for more := p.level.Load() >= feature.LostCommits; more; more = req.PageToken != "" {
+	for more := true; more; more = req.PageToken != "" {
 		if err := (memory{p.Pipeline}).persistFor(ctx, markPatience, page); err != nil {
 			return err
 		}
@@ -104,14 +103,11 @@ func (p receiver) Progress(progress *typesv1.OutboxProgress) { p.exchange.progre
 
 // Outlook implements source.Receiver. Until Spex has responded, any source may be behind.
 func (p receiver) Outlook() source.Outlook {
-	switch resp := p.exchange.response.Load(); {
-	case p.level.Load() < feature.OutboxesWait:
-		return source.Outlook{}
-	case resp.GetTime() == nil:
+	resp := p.exchange.response.Load()
+	if resp.GetTime() == nil {
 		return source.Outlook{Now: time.Now(), Others: &typesv1.OutboxProgress{}}
-	default:
-		return source.Outlook{Now: resp.GetTime().AsTime(), Others: resp.GetOthers()}
 	}
+	return source.Outlook{Now: resp.GetTime().AsTime(), Others: resp.GetOthers()}
 }
 
 // Rename implements source.Receiver.
@@ -156,7 +152,7 @@ func (p receiver) HasRival(ctx context.Context) (bool, error) {
 }
 
 // lastProgress returns a time that grows while any relay works under the name of a source, or nil if the name has no watermark.
-// Below feature.OutboxesWait, only the watermark itself moves.
+// A stored watermark may have no progress.
 func lastProgress(resp *spexv1.SetWatermarkResponse) *timestamppb.Timestamp {
 	return cmp.Or(resp.GetProgressTime(), resp.GetEarlierUntil())
 }
@@ -168,7 +164,6 @@ func (p receiver) tryWatermark(ctx context.Context) (*spexv1.SetWatermarkRespons
 	p.Progress(nil) // this copy is not its own rival
 	ctx, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
-	// A server that knows no dry run takes this request for that of a relay which has just started.
 	req := &spexv1.SetWatermarkRequest{Source: p.sourceName(), Specs: p.specNames(), AllSpecs: len(p.Mapping.Specs()) == 0, DryRun: true}
 	resp, err := p.SetWatermark(ctx, req)
 	if err != nil {

@@ -44,13 +44,13 @@ func TestARivalIsARelayThatComesOn(t *testing.T) {
 		responses []*response
 		want      bool
 	}{
-		"no watermark":                        {[]*response{{}}, false},
-		"a stopped relay":                     {[]*response{{ProgressTime: at(1)}, {ProgressTime: at(1)}}, false},
-		"other specifications":                {[]*response{{ProgressTime: at(1), Released: []string{"job"}}}, true},
-		"a release during the watch":          {[]*response{{ProgressTime: at(1)}, {}}, false},
-		"a relay behind an open transaction":  {[]*response{{ProgressTime: at(1), EarlierUntil: at(1)}, {ProgressTime: at(4), EarlierUntil: at(1)}}, true},
-		"a stopped relay below feature level": {[]*response{{EarlierUntil: at(1)}, {EarlierUntil: at(1)}}, false},
-		"a working relay below feature level": {[]*response{{EarlierUntil: at(1)}, {EarlierUntil: at(4)}}, true},
+		"no watermark":                       {[]*response{{}}, false},
+		"a stopped relay":                    {[]*response{{ProgressTime: at(1)}, {ProgressTime: at(1)}}, false},
+		"other specifications":               {[]*response{{ProgressTime: at(1), Released: []string{"job"}}}, true},
+		"a release during the watch":         {[]*response{{ProgressTime: at(1)}, {}}, false},
+		"a relay behind an open transaction": {[]*response{{ProgressTime: at(1), EarlierUntil: at(1)}, {ProgressTime: at(4), EarlierUntil: at(1)}}, true},
+		"a stopped relay without progress":   {[]*response{{EarlierUntil: at(1)}, {EarlierUntil: at(1)}}, false},
+		"a working relay without progress":   {[]*response{{EarlierUntil: at(1)}, {EarlierUntil: at(4)}}, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			set := func(_ context.Context, req *spexv1.SetWatermarkRequest) (*response, error) {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -23,9 +22,11 @@ var errOtherCluster = errors.New("another cluster has taken the place of the fir
 // errStartAgain is errOtherCluster for a source that goes back when it is opened.
 var errStartAgain = fmt.Errorf("%w. To read them again, start again", errOtherCluster)
 
+var errNotJoined = errors.New("the node has not joined a cluster yet")
+
 // A destination is where the steps of a run go. It is a source.Destination.
 type destination struct {
-	// cluster is the id of the cluster. It is empty for an earlier release.
+	// cluster is the id of the cluster.
 	cluster, namespace string
 	// restoredTo and recovered are those of spexv1.GetVersionResponse, and again that of readings.
 	restoredTo, recovered, again int64
@@ -70,40 +71,24 @@ func (d *destination) wentBack() int64 { return max(d.restoredTo, d.recovered) }
 // meet makes a cluster that of the run.
 func (p *Pipeline) meet(v *spexv1.GetVersionResponse) {
 	p.destination = destination{v.GetClusterId(), p.Namespace, v.GetRestoredTo(), v.GetRecovered(), p.readings.again}
-	p.keepsAccounts = v.GetClusterFeatureLevel() >= feature.Accounts
-	p.readings.shared.Store(nil)
-	p.follow(v, time.Now())
-}
-
-// follow notes an answer of the cluster of the run, which may have begun a feature level meanwhile.
-func (p *Pipeline) follow(v *spexv1.GetVersionResponse, asked time.Time) {
-	outdated := p.readings.shared.Load() == nil || p.level.Load() != v.GetClusterFeatureLevel()
-	if v.GetClusterFeatureLevel() >= feature.Readings && outdated {
-		p.readings.begin(p.destination.recovered, v.GetClusterFeatureLevel())
-	}
-	p.readings.tellsCommits.Store(v.GetClusterFeatureLevel() >= feature.Order)
-	p.keepsMemos.Store(v.GetClusterFeatureLevel() >= feature.Memos)
-	p.level.Store(v.GetClusterFeatureLevel())
-	p.recognised.Store(&asked)
+	p.readings.begin(p.destination.recovered)
+	p.recognised.Store(new(time.Now()))
 }
 
 // recognise returns nil if the cluster is the one that the run began with, and has lost nothing since. Otherwise the run ends.
 func (p *Pipeline) recognise(ctx context.Context) error {
-	if p.destination.cluster == "" {
-		return nil
-	}
 	asked := time.Now()
 	v, err := p.Cluster.Version(ctx)
 	switch id := v.GetClusterId(); {
 	case err != nil:
 		return err
 	case id == "":
-		return errors.New("the node has not joined a cluster yet")
+		return errNotJoined
 	case id != p.destination.cluster || v.GetRecovered() > p.destination.recovered:
 		p.fail(errOtherCluster)
 		return errOtherCluster
 	}
-	p.follow(v, asked)
+	p.recognised.Store(&asked)
 	return nil
 }
 

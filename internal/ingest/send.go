@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -38,7 +37,7 @@ func (p *Pipeline) awaitCluster(ctx context.Context) error {
 	for {
 		err := p.checkCluster(ctx)
 		if err == nil && p.ready != nil {
-			err = p.ready.start(ctx)
+			err = p.ready.findSpecs(ctx)
 		}
 		switch {
 		case ctx.Err() != nil:
@@ -59,17 +58,14 @@ func (p *Pipeline) checkCluster(ctx context.Context) error {
 		return err
 	}
 	v, err := p.Cluster.Version(ctx)
-	if err == nil && p.ReadAgain && v.GetClusterFeatureLevel() < feature.Readings {
-		return fmt.Errorf("--read-again needs feature level %d: see 'spex cluster upgrade'", feature.Readings)
+	if err != nil {
+		return err
 	}
-	if err == nil && len(p.Mapping.AtCommit) > 0 && v.GetClusterFeatureLevel() < feature.FinalAction {
-		return fmt.Errorf("at_commit needs feature level %d: see 'spex cluster upgrade'", feature.FinalAction)
-	}
-	if err == nil && len(p.Mapping.Facts) > 0 && v.GetClusterFeatureLevel() < feature.Past {
-		return fmt.Errorf("once, opening and parent need feature level %d: see 'spex cluster upgrade'", feature.Past)
+	if v.GetClusterId() == "" {
+		return errNotJoined
 	}
 	p.meet(v)
-	return err
+	return nil
 }
 
 // send stores the steps of a lane, one batch after another, until ctx ends.

@@ -31,7 +31,7 @@ type typedCluster struct {
 }
 
 func (c *typedCluster) Version(context.Context) (*spexv1.GetVersionResponse, error) {
-	return &spexv1.GetVersionResponse{}, nil
+	return &spexv1.GetVersionResponse{ClusterId: "first"}, nil
 }
 
 func (c *typedCluster) set(kind typesv1.DataType, refusal error) {

@@ -15,7 +15,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/sys/signal"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -101,9 +100,7 @@ type watermark struct {
 	failing atomic.Bool
 
 	sending sync.Mutex // guards the fields below after begin
-	// kept is set once Spex may have a watermark of the run.
-	kept bool
-	sent time.Time
+	sent    time.Time
 	// said is the last news that was sent, and stopped why the source has ended the run.
 	said    news
 	stopped error
@@ -218,10 +215,7 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 	opened, n := w.opened.Load(), w.news()
 	req := &spexv1.SetWatermarkRequest{
 		Source: w.sourceName(), Specs: w.specNames(), Run: w.number, Skipped: n.skipped, Gaps: n.gaps, WaitsFor: n.waitsFor, GapReason: n.gapReason,
-		Unread: n.unread, AllSpecs: len(w.Mapping.Specs()) == 0, Delivered: w.deliveredSpecs(),
-	}
-	if w.level.Load() >= feature.OutboxesWait {
-		req.Progress = w.exchange.progress.Swap(nil)
+		Unread: n.unread, AllSpecs: len(w.Mapping.Specs()) == 0, Delivered: w.deliveredSpecs(), Progress: w.exchange.progress.Swap(nil),
 	}
 	req.Records = w.books.report(w.said.changes)
 	if until := at.Add(-w.Mapping.Delay); until.Unix() > 0 {
@@ -230,7 +224,6 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 	brief, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
 	resp, err := w.SetWatermark(brief, req)
-	w.kept = w.kept || !errors.Is(err, client.ErrFeatureLevel)
 	failure, _ := errors.AsType[*client.Error](err)
 	outage := err != nil && (brief.Err() != nil || failure != nil && failure.Temporary())
 	if !outage {
@@ -246,8 +239,6 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 		w.sent, w.said = at, n
 		w.exchange.response.Store(resp)
 	case w.failing.Load() || outage: // the lanes report outages
-	case errors.Is(err, client.ErrFeatureLevel):
-		w.Log.Warn("until all servers are upgraded, deadlines and timeouts count from the arrival of a step, so those that passed before it are missed", "error", w.Describe(err))
 	case req.AllSpecs && errors.Is(err, client.ErrPermissionDenied):
 		w.Log.Warn("the token may not write all specifications that it reads, which an outbox needs unless --outbox-specs names its own", "error", w.Describe(err))
 	default:
@@ -265,7 +256,7 @@ func (w *watermark) end(ctx context.Context, complete bool, failure error) error
 	release := "spex ingest release " + w.sourceName()
 	stillborn := failure != nil && w.found != nil && !w.found.GetKnown() && w.sent.IsZero() && w.Counts().Records == 0
 	switch followed := w.found.GetEarlierUntil(); {
-	case !w.kept:
+	case w.SetWatermark == nil:
 		return nil
 	case complete && followed != nil:
 		w.Log.Warn("another run of this mapping was following its source, and deadlines and timeouts still wait for that; if it is gone for good, run '" + release + "'")
@@ -286,7 +277,7 @@ func (w *watermark) end(ctx context.Context, complete bool, failure error) error
 	}
 	ctx, cancel := context.WithTimeout(ctx, stopPatience+startPatience)
 	defer cancel()
-	if _, err := w.SetWatermark(ctx, &spexv1.SetWatermarkRequest{Source: w.sourceName()}); err != nil && !errors.Is(err, client.ErrFeatureLevel) {
+	if _, err := w.SetWatermark(ctx, &spexv1.SetWatermarkRequest{Source: w.sourceName()}); err != nil {
 		return fmt.Errorf("deadlines and timeouts still wait for this mapping: run '%s': %w", release, err)
 	}
 	return nil

@@ -33,7 +33,7 @@ type memo struct {
 	refused bool
 }
 
-func (m *memo) usable() bool { return !m.ReadOnly && m.Memory != nil && m.Memory.Usable() }
+func (m *memo) usable() bool { return !m.ReadOnly && m.Memory != nil }
 
 func (m *memo) key() string { return "jsonl:" + nameOfLog(m.File) }
 

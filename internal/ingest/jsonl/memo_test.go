@@ -21,8 +21,6 @@ type memos struct {
 	room int
 }
 
-func (m *memos) Usable() bool { return true }
-
 func (m *memos) Recall(context.Context) ([]source.Memo, error) {
 	return slices.Collect(maps.Values(m.kept)), nil
 }

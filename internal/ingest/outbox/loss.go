@@ -76,11 +76,7 @@ func (t *trail) tellLoss(ctx context.Context, kept uint64, namespace string) err
 	if err := t.sink.WentBack(ctx); err != nil {
 		return err
 	}
-	now := t.sink.Outlook().Now
-	if now.IsZero() {
-		return nil
-	}
-	l := t.lossAfter(kept, now)
+	l := t.lossAfter(kept, t.sink.Outlook().Now)
 	if err := t.exemptRows(ctx, l, namespace); err != nil {
 		return err
 	}
@@ -95,9 +91,7 @@ func (t *trail) tellLoss(ctx context.Context, kept uint64, namespace string) err
 // suspectLoss is for commitsInDoubt. The relay cannot tell whether a failover was synchronous, and a restarted PostgreSQL looks like a
 // new server too.
 func (t *trail) suspectLoss(kept uint64) {
-	if now := t.sink.Outlook().Now; !now.IsZero() {
-		t.openLoss(t.lossAfter(kept, now))
-	}
+	t.openLoss(t.lossAfter(kept, t.sink.Outlook().Now))
 }
 
 func (t *trail) lossAfter(kept uint64, now time.Time) loss {

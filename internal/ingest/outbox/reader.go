@@ -229,9 +229,7 @@ func (r *reader) send(ctx context.Context, page []row, in *round) error {
 	for i := range page {
 		w := &page[i]
 		w.round, w.Turn = in, w
-		if !outlook.Now.IsZero() {
-			w.Delivery = source.Delivery{Outbox: r.database, Round: in.number, Others: othersAt(outlook, w.created.UnixNano())}
-		}
+		w.Delivery = source.Delivery{Outbox: r.database, Round: in.number, Others: othersAt(outlook, w.created.UnixNano())}
 		if stored := outlook.Others.GetStoredUntil(); outlook.Others != nil && w.created.Add(-farAhead).UnixNano() > stored {
 			w.OthersStored = max(stored, 1)
 		}

@@ -185,7 +185,11 @@ func (r *run) ended() bool {
 func (f *fixture) start() *run {
 	f.Helper()
 	url := f.url
-	src, err := New(f.config, source.Options{Name: f.name, ReadOnly: f.readOnly, Seeds: f.seeds, Checksum: f.checksum, Memory: f.spex, Fields: [][]string{{"after", "id"}, {"after", "state"}},
+	var memory source.Memory
+	if !f.forgetful {
+		memory = f.spex
+	}
+	src, err := New(f.config, source.Options{Name: f.name, ReadOnly: f.readOnly, Seeds: f.seeds, Checksum: f.checksum, Memory: memory, Fields: [][]string{{"after", "id"}, {"after", "state"}},
 		Needs: f.needs, Expected: f.expected, Comparing: f.comparing, Getenv: func(string) string { return url },
 		Log: slog.New(slog.NewTextHandler(f.spex, nil))})
 	must(f.T, err)
@@ -227,7 +231,7 @@ type spex struct {
 	// room is how many records it takes before it is down, or -1. waiting counts the calls that wait then.
 	room, waiting int
 	log           strings.Builder
-	// memos are kept unless it is forgetful, as below feature level 9. While it is deaf, it seems to keep them.
+	// memos are kept unless it is forgetful, which leaves what a release without memos left. While it is deaf, it seems to keep them.
 	memos           map[string]source.Memo
 	forgetful, deaf bool
 }
@@ -369,8 +373,6 @@ func (s sink) Sample(context.Context) (map[string]source.Position, bool, error) 
 	}
 	return last, true, nil
 }
-
-func (s *spex) Usable() bool { return locked(s, func() bool { return !s.forgetful }) }
 
 func (s *spex) Recall(context.Context) ([]source.Memo, error) {
 	return locked(s, func() []source.Memo { return slices.Collect(maps.Values(s.memos)) }), nil

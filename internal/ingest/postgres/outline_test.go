@@ -225,9 +225,6 @@ func TestTheRowsAreReadAgainForANewSeed(t *testing.T) {
 		f.wantGaps(r, 0, "")
 		f.forgetful = false
 	}
-	if n := strings.Count(f.logged(), "remembers nothing"); n != 1 {
-		t.Errorf("%d warnings of a cluster without memos", n)
-	}
 }
 
 func TestTwoDatabasesUnderOneNameLeaveEachOtherAlone(t *testing.T) {

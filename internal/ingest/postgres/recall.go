@@ -10,7 +10,7 @@ import (
 )
 
 // remembers reports whether Spex keeps a memo for the source.
-func (s *reader) remembers() bool { return !s.ReadOnly && s.Memory != nil && s.Memory.Usable() }
+func (s *reader) remembers() bool { return !s.ReadOnly && s.Memory != nil }
 
 // recall returns the keeper of the database's memo. Several databases may be read under one name, and each has its own.
 func (s *session) recall(ctx context.Context, now outline) (*keeper, error) {

@@ -17,14 +17,6 @@ import (
 // and then s.gap says whether changes were lost. It has a name of progress if rows are to be read.
 func (s *session) resume(ctx context.Context) (slot, error) {
 	if !s.remembers() {
-		if s.Comparing.AtStart || s.Comparing.Every > 0 {
-			return slot{}, fatal{errors.New("--compare and --compare-every need feature level 9: see 'spex cluster upgrade'")}
-		}
-		if !s.forgetful && s.Memory != nil {
-			s.Log.Warn("until all servers of Spex are upgraded, it remembers nothing of the database. So run 'spex ingest drop-slot' yourself " +
-				"after you add, replace, republish or rewrite a table, and after a failover; if the database goes back in time, also give the mapping a new name")
-		}
-		s.forgetful = true
 		return s.usableSlot(ctx, nil)
 	}
 	now, err := s.readOutline(ctx)

@@ -58,10 +58,9 @@ type reader struct {
 	hadSlot, gap bool
 	gaps         atomic.Int64
 	gapReason    atomic.Value
-	// id stands for this process in memos. lastKeeper is that of its last session, and forgetful is set once one had none.
+	// id stands for this process in memos. lastKeeper is that of its last session.
 	id         string
 	lastKeeper *keeper
-	forgetful  bool
 	// refusesReadOnly is set once a read-only server counts as a former primary: as a rule, when the database has taken writes.
 	refusesReadOnly atomic.Bool
 	// restored is when Spex was found to have lost steps, until the slot is dropped for that.

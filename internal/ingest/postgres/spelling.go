@@ -129,7 +129,7 @@ func (s *session) chooseValues(ctx context.Context, m *memo) (err error) {
 	}
 	columns := listSpelled(spelled)
 	if outdated {
-		s.warnOnce("this mapping began with an earlier release or feature level, so it reads " + columns + " as PostgreSQL prints them: char(n) with blanks, " +
+		s.warnOnce("this mapping began with printed values, so it reads " + columns + " as PostgreSQL prints them: char(n) with blanks, " +
 			"citext with capitals, money as text. " + hintPrinted + ". Otherwise set 'values: canonical', and run 'spex ingest drop-slot'")
 		return nil
 	}
@@ -149,7 +149,7 @@ func (s *session) explainCanonical(ctx context.Context) error {
 		return err
 	}
 	text := "this mapping reads " + listSpelled(columns) + " as PostgreSQL compares them: char(n) without blanks, citext in lower case, money as a number. " +
-		"If it was written for v0.4.0 or earlier, run 'spex ingest drop-slot', and give --values printed"
+		"If it was written for printed values, run 'spex ingest drop-slot', and give --values printed"
 	expectsPrinted := func(c spelledColumn) bool { return s.Expected != nil && c.needsPrinted(s.Expected(c.table, c.name)) }
 	if slices.ContainsFunc(columns, expectsPrinted) {
 		s.warnOnce("a comparison or a state can never match, since " + text)

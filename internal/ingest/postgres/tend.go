@@ -30,9 +30,6 @@ func (s *session) tendMemo(ctx context.Context) error {
 		if err := signal.Sleep(ctx, s.tend); err != nil {
 			return err
 		}
-		if s.keeper == nil && s.remembers() {
-			return errors.New("starting anew, since Spex can remember the database now")
-		}
 		if err := s.lookOut(ctx, origin{lsn: anyCommit}); err != nil {
 			if h, ok := errors.AsType[hidden](err); ok {
 				s.awaitSlot(ctx, h.before)

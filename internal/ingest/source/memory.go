@@ -8,8 +8,6 @@ import (
 // A Memory keeps memos in Spex, so that a run on any machine knows what the last run of its mapping knew. Its methods wait out
 // outages until ctx ends, and may be called concurrently.
 type Memory interface {
-	// Usable reports whether the cluster keeps memos. It does not block.
-	Usable() bool
 	// Recall returns the memos of the mapping.
 	Recall(ctx context.Context) ([]Memo, error)
 	// Keep stores a memo, or returns ErrSuperseded.

@@ -38,7 +38,7 @@ type Turn interface {
 
 // An Outlook is what Spex has last told a source that has steps.
 type Outlook struct {
-	// Now is the time of the cluster. It is zero if the cluster can neither let rows wait nor mark lost commits.
+	// Now is the time of the cluster.
 	Now time.Time
 	// Others is nil if there is no other source.
 	Others *typesv1.OutboxProgress
