@@ -30,7 +30,7 @@ var start = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 // take backs up a cluster, and checks the backup.
 func take(t testing.TB, c *machines, dir Dir) *Manifest {
 	t.Helper()
-	m, err := Create(t.Context(), c, dir, func() time.Time { c.now = c.now.Add(time.Second); return c.now }, silent)
+	m, err := CreateWith(t.Context(), c, dir, CreateOptions{Now: func() time.Time { c.now = c.now.Add(time.Second); return c.now }, Progress: silent})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,7 +231,7 @@ func TestPruneKeepsTheNewest(t *testing.T) {
 		}
 	}
 	second, third := take(t, c, dir), take(t, c, dir)
-	removed, err := Prune(t.Context(), dir, 2)
+	removed, err := PruneCluster(t.Context(), dir, third.ClusterID, 2)
 	if err != nil || !slices.Equal(removed, []string{abandoned, first.Name}) {
 		t.Fatalf("removed %q, %v", removed, err)
 	}

@@ -93,7 +93,7 @@ func TestPruneTouchesOneCluster(t *testing.T) {
 	}
 	next := newMachines(t, 1, start.Add(100*time.Hour))
 	first, second := take(t, next, dir), take(t, next, dir)
-	if removed, err := Prune(t.Context(), dir, 1); err != nil || !slices.Equal(removed, []string{first.Name}) {
+	if removed, err := PruneCluster(t.Context(), dir, second.ClusterID, 1); err != nil || !slices.Equal(removed, []string{first.Name}) {
 		t.Errorf("removed %q, %v; want %s", removed, err, first.Name)
 	}
 	take(t, next, dir)

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/shardparts"
 	"github.com/spexio/spex/internal/sys/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -34,11 +33,6 @@ type CreateOptions struct {
 	Counted func(done, expected uint64)
 	// Partial leaves out the shards that do not respond, instead of failing. Manifest.Missing names them.
 	Partial bool
-}
-
-// Create is CreateWith for a clock and a Progress.
-func Create(ctx context.Context, c Cluster, s Store, now func() time.Time, progress Progress) (*Manifest, error) {
-	return CreateWith(ctx, c, s, CreateOptions{Now: now, Progress: progress})
 }
 
 // CreateWith takes a backup of a running cluster into a new folder of a store, and returns its manifest. If it fails, it
@@ -74,11 +68,6 @@ func CreateWith(ctx context.Context, c Cluster, s Store, opts CreateOptions) (_ 
 	}
 	if len(m.Missing) > 0 {
 		m.Format = formatPartial
-	} else if m.FeatureLevel < feature.Split {
-		m.Format = formatNumbered
-		for i := range m.Files {
-			m.Files[i].Slots = nil
-		}
 	}
 	m.EndedAt = now().UTC()
 	data, err := m.encode()

@@ -39,7 +39,7 @@ func TestFailedBackupLeavesNothing(t *testing.T) {
 	_, _, c := small(t)
 	dir := Dir(t.TempDir())
 	for room := range 4 {
-		if _, err := Create(t.Context(), c, &badDisk{Dir: dir, room: room}, time.Now, silent); !errors.Is(err, errFull) {
+		if _, err := CreateWith(t.Context(), c, &badDisk{Dir: dir, room: room}, CreateOptions{}); !errors.Is(err, errFull) {
 			t.Errorf("room for %d files: %v", room, err)
 		}
 		if left, err := dir.List(t.Context(), ""); err != nil || len(left) > 0 {
@@ -53,7 +53,7 @@ func TestSlowDisk(t *testing.T) {
 	_, _, c := small(t)
 	dir := &badDisk{Dir: Dir(t.TempDir()), room: 100, pause: 2 * quiet}
 	synctest.Test(t, func(t *testing.T) {
-		m, err := Create(t.Context(), c, dir, time.Now, silent)
+		m, err := CreateWith(t.Context(), c, dir, CreateOptions{Progress: silent})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -70,7 +70,7 @@ func TestNamesOfBackups(t *testing.T) {
 	dir := Dir(t.TempDir())
 	var want []string
 	for _, at := range []time.Duration{0, time.Millisecond, 1000 * time.Hour, time.Hour, time.Hour} {
-		m, err := Create(t.Context(), c, dir, func() time.Time { return start.Add(at) }, silent)
+		m, err := CreateWith(t.Context(), c, dir, CreateOptions{Now: func() time.Time { return start.Add(at) }, Progress: silent})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -96,7 +96,7 @@ func TestNoBackupOfAHalfRestoredCluster(t *testing.T) {
 		if _, err := Restore(t.Context(), next, dir, m.Name, RestoreOptions{Progress: silent}); !errors.Is(err, errBroken) {
 			t.Fatal(err)
 		}
-		if _, err := Create(t.Context(), next, Dir(t.TempDir()), time.Now, silent); err == nil || !strings.Contains(err.Error(), "being restored") {
+		if _, err := CreateWith(t.Context(), next, Dir(t.TempDir()), CreateOptions{Progress: silent}); err == nil || !strings.Contains(err.Error(), "being restored") {
 			t.Errorf("a backup during the restore: %v", err)
 		}
 		next.failAfter = 0
@@ -105,7 +105,7 @@ func TestNoBackupOfAHalfRestoredCluster(t *testing.T) {
 		}
 		// A shard that was read before the restore reached it is empty.
 		late := &lateShard{machines: next}
-		if _, err := Create(t.Context(), late, Dir(t.TempDir()), time.Now, silent); err == nil || !strings.Contains(err.Error(), "meanwhile") {
+		if _, err := CreateWith(t.Context(), late, Dir(t.TempDir()), CreateOptions{Progress: silent}); err == nil || !strings.Contains(err.Error(), "meanwhile") {
 			t.Errorf("a backup that began before the restore: %v", err)
 		}
 	})
@@ -114,24 +114,9 @@ func TestNoBackupOfAHalfRestoredCluster(t *testing.T) {
 // lateShard has a first shard that knows nothing of restores.
 type lateShard struct{ *machines }
 
-func (l *lateShard) ReadState(ctx context.Context, shard uint32, begin func() (io.Writer, error)) error {
+func (l *lateShard) ReadShard(ctx context.Context, shard uint32, begin func() (io.Writer, error)) error {
 	if shard != 1 {
-		return l.machines.ReadState(ctx, shard, begin)
+		return l.machines.ReadShard(ctx, shard, begin)
 	}
-	return newMachines(l, 1, start).ReadState(ctx, 1, begin)
-}
-
-// A fresh cluster may have taken backups before somebody restores it.
-func TestNewestBackupOfAnotherCluster(t *testing.T) {
-	dir, lost, _ := small(t)
-	fresh := newMachines(t, 3, start)
-	empty, err := Create(t.Context(), fresh, dir, func() time.Time { return start.Add(time.Hour) }, silent)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for except, want := range map[string]string{"": empty.Name, empty.ClusterID: lost.Name, lost.ClusterID: empty.Name} {
-		if got, err := Newest(t.Context(), dir, except); err != nil || got != want {
-			t.Errorf("except those of %q: %s, %v; want %s", except, got, err, want)
-		}
-	}
+	return newMachines(l, 1, start).ReadShard(ctx, 1, begin)
 }

@@ -41,17 +41,12 @@ import (
 // Cluster is the part of a client that backups need.
 type Cluster interface {
 	Status(ctx context.Context, hash bool) (*spexv1.GetStatusResponse, error)
-	// ReadState writes the state of a shard to what begin returns. It calls begin again for each new attempt.
+	// ReadState writes the state of the catalog, shard 0, to what begin returns. It calls begin again for each new attempt.
 	ReadState(ctx context.Context, shard uint32, begin func() (io.Writer, error)) error
+	// ReadShard is ReadState for the slots that a shard has now.
+	ReadShard(ctx context.Context, shard uint32, begin func() (io.Writer, error)) error
 	RecordBackup(ctx context.Context, began time.Time, instances, bytes uint64) (*spexv1.RecordBackupResponse, error)
 	Restore(ctx context.Context, req *spexv1.RestoreRequest) (*spexv1.RestoreResponse, error)
-}
-
-// ShardReader is a Cluster that can read a shard without those that were split off it, as a client can. Then a backup has a
-// file for each shard, instead of one for each that the cluster began with.
-type ShardReader interface {
-	// ReadShard is ReadState for the slots that the shard has now.
-	ReadShard(ctx context.Context, shard uint32, begin func() (io.Writer, error)) error
 }
 
 // Progress is told about the bytes of a state that were read or sent. It is called from several goroutines.

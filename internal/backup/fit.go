@@ -5,37 +5,17 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
 )
 
-// usage is what a node reports of its memory or its disk.
-type usage interface {
-	GetFreeBytes() uint64
-	GetTotalBytes() uint64
-}
+// A node needs disk space of between leastPercent and mostPercent of the size of its part of the backup: a store is more compact than a
+// backup, by how much depends on the data, and compactions need room too.
+const leastPercent, mostPercent = 20, 200
 
-// resource is what a restore fills. A node needs between least and most percent of the size of its part of the backup. With
-// their default limits, servers refuse data when less than percent of the total is free, or less than reserve if that is lower.
-type resource struct {
-	name                          string
-	of                            func(*spexv1.NodeStatus) usage
-	least, most, percent, reserve uint64
-}
-
-// resourcesAt returns the resources of a cluster with a feature level.
-func resourcesAt(level uint32) []resource {
-	// A store is more compact than a backup, by how much depends on the data. Compactions need room too.
-	disk := resource{"disk space", func(n *spexv1.NodeStatus) usage { return n.GetSpace() }, 20, 200, 5, 2 << 30}
-	if level >= feature.Disk {
-		return []resource{disk}
-	}
-	// Earlier releases keep their instances in memory, and two snapshots on the disk.
-	disk.least, disk.most = 100, 400
-	return []resource{{"memory", func(n *spexv1.NodeStatus) usage { return n.GetMemory() }, 100, 500, 20, 16 << 30}, disk}
-}
+// With their default limits, servers refuse data when less than stopPercent of the disk is free, or less than stopBytes if that is lower.
+const stopPercent, stopBytes = 5, 2 << 30
 
 // checkFit refuses a backup that cannot fit into a node, and warns of one that may not. target is the header of the cluster's
 // catalog.
@@ -63,17 +43,15 @@ func shortage(status *spexv1.GetStatusResponse, target *statev1.CatalogHeader, s
 	slots := slotsByNode(status, target)
 	for _, n := range status.GetNodes() {
 		part := size * slots[n.GetId()] / ring.Slots
-		for _, r := range resourcesAt(target.GetFeatureLevel()) {
-			free, total := r.of(n).GetFreeBytes(), r.of(n).GetTotalBytes()
-			room := free - min(free, total*r.percent/100, r.reserve)
-			least, most := part*r.least/100, part*r.most/100
-			if total == 0 || most <= room { // without a total, the node does not watch it
-				continue
-			}
-			text = fmt.Sprintf("node %s needs %d to %d MiB of %s for it, and has room for %d MiB", n.GetName(), least>>20, most>>20+1, r.name, room>>20)
-			if least > room {
-				return text, true
-			}
+		free, total := n.GetSpace().GetFreeBytes(), n.GetSpace().GetTotalBytes()
+		room := free - min(free, total*stopPercent/100, stopBytes)
+		least, most := part*leastPercent/100, part*mostPercent/100
+		if total == 0 || most <= room { // without a total, the node does not watch it
+			continue
+		}
+		text = fmt.Sprintf("node %s needs %d to %d MiB of disk space for it, and has room for %d MiB", n.GetName(), least>>20, most>>20+1, room>>20)
+		if least > room {
+			return text, true
 		}
 	}
 	return text, false

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/feature"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -26,37 +25,28 @@ func (s sized) Status(ctx context.Context, hash bool) (*spexv1.GetStatusResponse
 }
 
 func TestRestoreSaysFirstWhatDoesNotFit(t *testing.T) {
-	old, dir := machinesOfLevel(t, 3, start, feature.Disk-1), Dir(t.TempDir())
+	old, dir := newMachines(t, 3, start), Dir(t.TempDir())
 	old.begin(old.introduce("order", true), "a", "init-a")
 	m := take(t, old, dir)
 	size := uint64(m.Bytes())
-	memory := func(replicas uint32, free, total uint64) *spexv1.NodeStatus {
-		return &spexv1.NodeStatus{Replicas: replicas, Memory: &typesv1.Memory{FreeBytes: free, TotalBytes: total}}
-	}
-	disk := func(free uint64) *spexv1.NodeStatus {
-		return &spexv1.NodeStatus{Replicas: 4, Space: &typesv1.Space{FreeBytes: free, TotalBytes: free}}
+	disk := func(replicas uint32, free, total uint64) *spexv1.NodeStatus {
+		return &spexv1.NodeStatus{Replicas: replicas, Space: &typesv1.Space{FreeBytes: free, TotalBytes: total}}
 	}
 	for name, c := range map[string]struct {
 		node           *spexv1.NodeStatus
-		force, onDisk  bool
+		force          bool
 		refuses, warns string
 	}{
-		"ample":                  {node: memory(4, 10*size, 10*size)},
-		"tight":                  {node: memory(4, 2*size, 2*size), warns: "memory"},
-		"one shard of four":      {node: memory(1, 2*size, 2*size)},
-		"below the limit":        {node: memory(4, 10*size, 50*size), refuses: "memory"},
-		"forced":                 {node: memory(4, 1, 1), force: true, warns: "memory"},
-		"a small disk":           {node: disk(size / 4), refuses: "disk space"},
-		"on disk, little memory": {node: memory(4, 1, 1), onDisk: true},
-		"on disk, ample":         {node: disk(3 * size), onDisk: true},
-		"on disk, tight":         {node: disk(size / 2), onDisk: true, warns: "disk space"},
-		"on disk, too small":     {node: disk(size / 10), onDisk: true, refuses: "disk space"},
+		"ample":             {node: disk(4, 3*size, 3*size)},
+		"tight":             {node: disk(4, size/2, size/2), warns: "disk space"},
+		"one shard of four": {node: disk(1, size, size)},
+		"below the limit":   {node: disk(4, 10*size, 200*size), refuses: "disk space"},
+		"too small":         {node: disk(4, size/10, size/10), refuses: "disk space"},
+		"forced":            {node: disk(4, 1, 1), force: true, warns: "disk space"},
+		"little memory":     {node: &spexv1.NodeStatus{Replicas: 4, Memory: &typesv1.Memory{FreeBytes: 1, TotalBytes: 1}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			next, warned, refused := machinesOfLevel(t, 4, start, feature.Disk-1), "", ""
-			if c.onDisk {
-				next = newMachines(t, 4, start)
-			}
+			next, warned, refused := newMachines(t, 4, start), "", ""
 			first := func(into *string, text string) {
 				if *into = text; next.catalog.Restored() != nil {
 					t.Errorf("the restore has begun before %q", text)

@@ -197,6 +197,11 @@ func (c *machines) ReadState(ctx context.Context, shard uint32, begin func() (io
 	return states.Write(c.shards[shard-1], send)
 }
 
+// ReadShard implements Cluster. No shard of the machines is split.
+func (c *machines) ReadShard(ctx context.Context, shard uint32, begin func() (io.Writer, error)) error {
+	return c.ReadState(ctx, shard, begin)
+}
+
 // RecordBackup implements Cluster.
 func (c *machines) RecordBackup(context.Context, time.Time, uint64, uint64) (*spexv1.RecordBackupResponse, error) {
 	return &spexv1.RecordBackupResponse{}, nil

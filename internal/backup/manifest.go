@@ -20,8 +20,8 @@ import (
 const (
 	// ManifestName is the file that makes a folder a whole backup.
 	ManifestName = "manifest.json"
-	// format is the version of the layout of a whole backup: its manifest names slots. A cluster that cannot split yet gets
-	// formatNumbered, which has the shards 1 to N, so that the release before can restore it.
+	// format is the version of the layout of a whole backup: its manifest names slots. A backup from before shards could
+	// split has formatNumbered, with the shards 1 to N.
 	format         = 2
 	formatNumbered = 1
 	// formatPartial is for a backup that lacks shards, so that earlier releases refuse it.
@@ -204,22 +204,6 @@ func wholeIn(files map[string]int64) (names []string) {
 	}
 	slices.Sort(names)
 	return names
-}
-
-// Newest returns the name of the newest whole backup, and "" if there is none. It passes over those of one cluster: a fresh
-// cluster that is to be restored may have taken backups already, which are empty. Choose is the safer way to find the
-// backup to restore.
-func Newest(ctx context.Context, s Store, except string) (string, error) {
-	names, err := Names(ctx, s)
-	if err != nil || len(names) == 0 {
-		return "", err
-	}
-	for _, name := range slices.Backward(names) {
-		if m, _, err := ReadManifest(ctx, s, name); err != nil || m.ClusterID != except {
-			return name, nil // whoever reads a damaged manifest again says what is wrong
-		}
-	}
-	return names[len(names)-1], nil
 }
 
 // timeOf returns the time in the name of the backup that a file belongs to.

@@ -16,9 +16,9 @@ func TestRestoresKnowWhichVersionsPredateTheOrder(t *testing.T) {
 		// inUse gives the version an instance before the first backup.
 		inUse, orderUnknown bool
 	}{
-		{[]uint32{feature.Order - 1, feature.OldClocks}, true, true},
-		{[]uint32{feature.Order - 1, feature.OldClocks, feature.OldClocks}, false, true},
-		{[]uint32{feature.Order - 1, feature.Order, feature.OldClocks}, true, false},
+		{[]uint32{feature.Order - 1, feature.Oldest}, true, true},
+		{[]uint32{feature.Order - 1, feature.Oldest, feature.Oldest}, false, true},
+		{[]uint32{feature.Order, feature.Oldest}, true, false},
 	} {
 		c := machinesOfLevel(t, 1, start, tt.levels[0])
 		spec := c.introduce("order", true)

@@ -11,19 +11,6 @@ import (
 // abandoned is how much older than the newest whole backup one without a manifest is, if nobody works on it any more.
 const abandoned = 24 * time.Hour
 
-// Prune is PruneCluster for the cluster of the newest backup.
-func Prune(ctx context.Context, s Store, keep int) (removed []string, err error) {
-	names, err := Names(ctx, s)
-	if err != nil || len(names) == 0 {
-		return nil, err
-	}
-	m, _, err := readManifest(ctx, s, names[len(names)-1])
-	if err != nil {
-		return nil, err
-	}
-	return PruneCluster(ctx, s, m.ClusterID, keep)
-}
-
 // PruneCluster removes the oldest whole backups of one cluster until keep are left, and what is left of backups that were
 // not completed. It returns the names of those that it removed, also with an error. It leaves all else alone: backups of
 // other clusters, and those whose manifest does not say whose they are. A partial backup never takes the place of a whole one.

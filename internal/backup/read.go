@@ -42,8 +42,8 @@ func read(ctx context.Context, c Cluster, shard uint32, w io.Writer, use func(io
 		scanned <- err
 	}()
 	readState := c.ReadState
-	if own, ok := c.(ShardReader); ok && shard != 0 {
-		readState = own.ReadShard
+	if shard != 0 {
+		readState = c.ReadShard
 	}
 	begun := false
 	err := readState(ctx, shard, func() (io.Writer, error) {

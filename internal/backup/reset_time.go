@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -25,9 +24,6 @@ type timeReset struct {
 
 // newTimeReset returns the reset to the clock of the new cluster. target is the header of its catalog.
 func newTimeReset(status *spexv1.GetStatusResponse, target *statev1.CatalogHeader) (*timeReset, error) {
-	if target.GetFeatureLevel() < feature.ResetTime || status.GetTime() == nil {
-		return nil, fmt.Errorf("--reset-time needs feature level %d, and the cluster has level %d: upgrade all nodes first", feature.ResetTime, target.GetFeatureLevel())
-	}
 	if by := aheadOf(status, target.GetTimeUnixNano()); by > aheadSlack {
 		return nil, fmt.Errorf("the log of this cluster is %s ahead of its clock too, and nothing was restored: start its servers again with empty data directories", by)
 	}

@@ -125,29 +125,29 @@ func TestWhenATimeIsReset(t *testing.T) {
 	const before = feature.ResetTime - 1
 	for _, c := range []struct {
 		name           string
-		from, to       uint32
+		from           uint32
 		targetIsAhead  bool
 		opts           RestoreOptions
 		fails, warns   string
 		takesNewWrites bool
 	}{
-		{name: "asked", from: feature.ResetTime, to: feature.ResetTime, opts: RestoreOptions{ResetTime: true}, takesNewWrites: true},
-		{name: "not asked", from: feature.ResetTime, to: feature.ResetTime, warns: "--reset-time"},
-		{name: "old backup", from: before, to: feature.ResetTime, opts: RestoreOptions{ResetTime: true}, fails: "--force"},
-		{name: "old backup, forced", from: before, to: feature.ResetTime, opts: RestoreOptions{ResetTime: true, Force: true}, warns: "twice", takesNewWrites: true},
-		{name: "old cluster", from: before, to: before, opts: RestoreOptions{ResetTime: true}, fails: "feature level"},
-		{name: "cluster ahead", from: feature.ResetTime, to: feature.ResetTime, targetIsAhead: true, opts: RestoreOptions{ResetTime: true}, fails: "empty data directories"},
+		{name: "asked", from: feature.ResetTime, opts: RestoreOptions{ResetTime: true}, takesNewWrites: true},
+		{name: "not asked", from: feature.ResetTime, warns: "--reset-time"},
+		{name: "old backup", from: before, opts: RestoreOptions{ResetTime: true}, fails: "--force"},
+		{name: "old backup, forced", from: before, opts: RestoreOptions{ResetTime: true, Force: true}, warns: "twice", takesNewWrites: true},
+		{name: "cluster ahead", from: feature.ResetTime, targetIsAhead: true, opts: RestoreOptions{ResetTime: true}, fails: "empty data directories"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			old := machinesOfLevel(t, 1, start, c.from)
 			spec := old.introduce("order", true)
 			old.begin(spec, "i", "init")
 			old.idle(3 * day)
-			next := machinesOfLevel(t, 1, start.Add(time.Hour), c.to)
+			next := newMachines(t, 1, start.Add(time.Hour))
 			if c.targetIsAhead {
 				next.now = start
 			}
 			dir, warned := Dir(t.TempDir()), ""
+			c.opts.StepsLost = true // or else an old backup has another warning
 			c.opts.Progress, c.opts.Warn = silent, func(text string) { warned += text }
 			_, err := Restore(t.Context(), next, dir, take(t, old, dir).Name, c.opts)
 			if (err != nil) != (c.fails != "") || err != nil && !strings.Contains(err.Error(), c.fails) {

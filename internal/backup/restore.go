@@ -13,7 +13,6 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/accounts"
-	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
@@ -31,11 +30,11 @@ type RestoreOptions struct {
 	// cluster may have applied and forgotten, if their ids carry a time in the future.
 	Force bool
 	// ResetTime is for a backup whose logs are ahead of the clocks, since the clocks were wrong for a while. Whatever was stored at
-	// a time in the future counts as stored now. It needs feature level 10.
+	// a time in the future counts as stored now.
 	ResetTime bool
 	// NothingLost says that the old cluster has stored no step since the backup. Otherwise the instances that were under way are
 	// marked as lacking a step. A whole backup from below feature level 11 gets these marks only with StepsLost.
-	// With a partial backup, NothingLost is about the shards that it has, and needs feature level 12.
+	// With a partial backup, NothingLost is about the shards that it has.
 	NothingLost, StepsLost bool
 	// MissingFrom has older backups of the same cluster, or is the folder of one. Each shard that a partial backup lacks comes from
 	// the newest one that has it. With MissingEmpty, a shard that none has begins empty.
@@ -61,24 +60,18 @@ func (o RestoreOptions) warn(text string) {
 	}
 }
 
-// marksInstances reports whether the instances under way count as lacking a step, in a cluster of a feature level. The backups of
+// marksInstances reports whether the instances under way count as lacking a step. The backups of
 // earlier releases keep the verdicts that those releases gave after a restore.
-func (o RestoreOptions) marksInstances(m *Manifest, level uint32, partial bool) (bool, error) {
+func (o RestoreOptions) marksInstances(m *Manifest, partial bool) (bool, error) {
 	switch {
 	case o.NothingLost && o.StepsLost:
 		return false, errors.New("--nothing-lost and --steps-lost contradict each other: leave out one of them")
-	case o.NothingLost && partial && level < feature.Recovery:
-		return false, fmt.Errorf("it is a partial backup, and below feature level %d all shards or none are marked: leave out --nothing-lost", feature.Recovery)
-	case o.NothingLost && partial:
-		return true, nil
-	case o.StepsLost && level < feature.MissingSteps:
-		return false, feature.Refusal("--steps-lost needs", feature.MissingSteps, level, feature.UpgradeAll)
-	case o.NothingLost, level < feature.MissingSteps:
-		return false, nil
+	case o.NothingLost:
+		return partial, nil
 	case o.StepsLost, partial, m.FeatureLevel >= feature.MissingSteps:
 		return true, nil
 	}
-	o.warn("the backup is of an earlier release, so instances that took a step after it can seem to deviate. " +
+	o.warn("the backup is from below feature level 11, so instances that took a step after it can seem to deviate. " +
 		"A restore with --steps-lost leaves such findings unchecked")
 	return false, nil
 }
@@ -112,7 +105,7 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 	if err != nil {
 		return nil, fmt.Errorf("%s is a partial backup, and nothing was restored: %w", s.String(name), err)
 	}
-	marks, err := opts.marksInstances(m, target.GetFeatureLevel(), len(standIns) > 0)
+	marks, err := opts.marksInstances(m, len(standIns) > 0)
 	if err != nil {
 		return nil, fmt.Errorf("nothing of %s was restored: %w", s.String(name), err)
 	}
@@ -137,21 +130,15 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 	if len(found.tokens) > 0 && !opts.Tokens {
 		opts.warn("the backup has tokens, and they are left out: servers with --auth on will refuse the programs that use them. --tokens restores them")
 	}
-	if target.GetFeatureLevel() < feature.Ledger { // it was made of the reports of an old backup
-		found.ledger = ledger.New()
-	}
 	instances := m.Instances
 	if len(standIns) > 0 {
-		if target.GetFeatureLevel() < feature.Accounts { // it could not list the loss
-			return nil, feature.Refusal("the restore of a partial backup needs", feature.Accounts, target.GetFeatureLevel(), feature.UpgradeAll)
-		}
 		found.noteLoss(standIns)
 	}
 	for _, in := range standIns {
 		instances += in.instances
 		opts.warn(in.warning())
 	}
-	skipsOrder := m.FeatureLevel < feature.Order && target.GetFeatureLevel() >= feature.OldClocks
+	skipsOrder := m.FeatureLevel < feature.Order
 	for key, v := range found.versions {
 		v.predatesOrder = skipsOrder || found.predateOrder[key]
 	}

@@ -1,7 +1,6 @@
 package backup
 
-// The catalog ends a restore, and the shards and the other nodes follow a little later. The wait for them uses only calls that the
-// servers of all releases have.
+// The catalog ends a restore, and the shards and the other nodes follow a little later.
 
 import (
 	"context"
@@ -93,7 +92,6 @@ var errReadEnough = errors.New("the rest of the state is not needed")
 
 // hasRevision reports whether a shard is known to have come to a revision of the restore.
 func hasRevision(ctx context.Context, c Cluster, shard uint32, revision uint64) (bool, error) {
-	_, oneHeader := c.(ShardReader) // or else the shards that were split off follow, each with its header
 	has := false
 	err := read(ctx, c, shard, io.Discard, func(in io.Reader) error {
 		return scan(in, visitor{other: func(rec *statev1.Record) error {
@@ -102,10 +100,7 @@ func hasRevision(ctx context.Context, c Cluster, shard uint32, revision uint64) 
 				return nil
 			}
 			has = h.GetRestore().GetRevision() >= revision
-			if oneHeader || !has {
-				return errReadEnough
-			}
-			return nil
+			return errReadEnough
 		}})
 	})
 	switch {

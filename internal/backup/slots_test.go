@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/snapshot"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -96,15 +95,23 @@ func rewrite(t *testing.T, m *Manifest, states map[uint32][]byte) Dir {
 	return dir
 }
 
-// Until an upgrade is finished, the release before must be able to restore the backups.
-func TestManifestsNameSlotsOnceShardsCanSplit(t *testing.T) {
-	for level, slots := range map[uint32]bool{feature.Split - 1: false, feature.Split: true} {
-		m := take(t, machinesOfLevel(t, 2, start, level), Dir(t.TempDir()))
-		data, err := m.encode()
-		if err != nil || bytes.Contains(data, []byte(`"slots"`)) != slots || (m.Format == formatNumbered) == slots {
-			t.Errorf("level %d: %s, %v", level, data, err)
-		}
+func TestAManifestWithoutSlotsIsRestored(t *testing.T) {
+	dir, m, _ := small(t)
+	if data, err := m.encode(); err != nil || !bytes.Contains(data, []byte(`"slots"`)) || m.Format != format {
+		t.Errorf("a new manifest: %s, %v", data, err)
 	}
+	m.Format = formatNumbered
+	for i := range m.Files {
+		m.Files[i].Slots = nil
+	}
+	data, err := m.encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(dir.String(join(m.Name, ManifestName)), data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	mustRestore(t, newMachines(t, 3, start), dir, m, RestoreOptions{})
 }
 
 // Verify lets a machine judge each state, beyond checksums and slots.

@@ -29,7 +29,7 @@ func TestDirFollowsLinks(t *testing.T) {
 		t.Errorf("a link to one backup: %v", err)
 	}
 	second, third := take(t, c, dir), take(t, c, dir)
-	if removed, err := Prune(t.Context(), dir, 1); err != nil || !slices.Equal(removed, []string{first.Name, second.Name}) {
+	if removed, err := PruneCluster(t.Context(), dir, third.ClusterID, 1); err != nil || !slices.Equal(removed, []string{first.Name, second.Name}) {
 		t.Errorf("removed %q, %v", removed, err)
 	}
 	if names, err := Names(t.Context(), dir); err != nil || !slices.Equal(names, []string{third.Name}) {
@@ -59,7 +59,7 @@ func TestDirWithForbiddenFolders(t *testing.T) {
 		t.Errorf("chose %q, %v, although the newest backup cannot be read", got, err)
 	}
 	last := take(t, c, dir)
-	if removed, err := Prune(t.Context(), dir, 1); err != nil || len(removed) != 1 {
+	if removed, err := PruneCluster(t.Context(), dir, last.ClusterID, 1); err != nil || len(removed) != 1 {
 		t.Errorf("removed %q, %v", removed, err)
 	}
 	if got, _, err := Choose(t.Context(), dir); err != nil || got != last.Name {

@@ -101,7 +101,7 @@ func TestEveryFieldAlongEveryEntrance(t *testing.T) {
 	wantHistory(ctx, t, c, sent)
 
 	dir, silent := backup.Dir(t.TempDir()), func(int) {}
-	m, err := backup.Create(ctx, c, dir, time.Now, silent)
+	m, err := backup.CreateWith(ctx, c, dir, backup.CreateOptions{Progress: silent})
 	noError(t, err)
 	restored := dial(startOne(t, func(*Config) {}))
 	_, err = backup.Restore(ctx, restored, dir, m.Name, backup.RestoreOptions{NothingLost: true, Progress: silent})

@@ -26,7 +26,7 @@ func singleNode(t *testing.T, configure func(*server.Config)) *Cluster {
 func takeBackup(t *testing.T, cl *client.Client) (backup.Dir, *backup.Manifest) {
 	t.Helper()
 	dir := backup.Dir(t.TempDir())
-	m, err := backup.Create(t.Context(), cl, dir, time.Now, silent)
+	m, err := backup.CreateWith(t.Context(), cl, dir, backup.CreateOptions{Progress: silent})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func TestAwaitRestore(t *testing.T) {
 		admin := as(c, root)
 		checkWaits(t, as(c, shop))
 		checkWaits(t, admin)
-		if _, err := backup.Create(ctx, admin, dir, time.Now, silent); err == nil || !strings.Contains(err.Error(), "nothing to back up") {
+		if _, err := backup.CreateWith(ctx, admin, dir, backup.CreateOptions{Progress: silent}); err == nil || !strings.Contains(err.Error(), "nothing to back up") {
 			t.Errorf("a backup of the waiting cluster: %v", err)
 		}
 

@@ -149,11 +149,11 @@ func TestBackupsOfSplitClusters(t *testing.T) {
 			backUpAndRestore(t, c, c.cl, "1:0-4095 3:4096-8191 2:8192-12287 4:12288-16383", 2, 5)
 		})
 	})
-	t.Run("by a program that has no ReadShard", func(t *testing.T) {
+	t.Run("with several shards in a file", func(t *testing.T) {
 		inBubble(t, func(t *testing.T) {
 			c := openTills(t, Options{Nodes: 1, Shards: 2, Replicas: 1})
-			released := struct{ backup.Cluster }{&disturbed{Client: c.cl, during: c.splitAt(map[int]int{1: 3, 2: 6})}}
-			backUpAndRestore(t, c, released, "1:0-8191 2:8192-16383", 1, 3)
+			joined := joinedShards{&disturbed{Client: c.cl, during: c.splitAt(map[int]int{1: 3, 2: 6})}}
+			backUpAndRestore(t, c, joined, "1:0-8191 2:8192-16383", 1, 3)
 		})
 	})
 }
@@ -181,6 +181,13 @@ func TestBackupAtEachStageOfASplit(t *testing.T) {
 			})
 		})
 	}
+}
+
+// joinedShards makes a backup as some stored ones are: the file of a shard also has those that were split off it.
+type joinedShards struct{ backup.Cluster }
+
+func (j joinedShards) ReadShard(ctx context.Context, shard uint32, begin func() (io.Writer, error)) error {
+	return j.ReadState(ctx, shard, begin)
 }
 
 // While a restore loads, the slots stay where its program believes them to be.
@@ -213,7 +220,7 @@ func TestNoSplitDuringARestore(t *testing.T) {
 func backUpAndRestore(t *testing.T, c *tills, through backup.Cluster, want string, founded, shards int) {
 	t.Helper()
 	dir, before := backup.Dir(t.TempDir()), c.rounds
-	m, err := backup.Create(t.Context(), through, dir, time.Now, silent)
+	m, err := backup.CreateWith(t.Context(), through, dir, backup.CreateOptions{Progress: silent})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,11 +238,7 @@ func backUpAndRestore(t *testing.T, c *tills, through backup.Cluster, want strin
 	if shards > founded {
 		fresh.Split(t, shards)
 	}
-	var into backup.Cluster = fresh.Client()
-	if _, follows := through.(backup.ShardReader); !follows {
-		into = struct{ backup.Cluster }{into}
-	}
-	if _, err := backup.Restore(t.Context(), into, dir, m.Name, backup.RestoreOptions{Progress: silent}); err != nil {
+	if _, err := backup.Restore(t.Context(), fresh.Client(), dir, m.Name, backup.RestoreOptions{Progress: silent}); err != nil {
 		t.Fatal(err)
 	}
 	checkTills(t, fresh.Client(), before)

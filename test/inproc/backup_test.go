@@ -76,7 +76,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	warm.Wait()
 	close(begin)
 	dir := backup.Dir(t.TempDir())
-	m, err := backup.Create(ctx, cl, dir, time.Now, silent)
+	m, err := backup.CreateWith(ctx, cl, dir, backup.CreateOptions{Progress: silent})
 	close(stop)
 	work.Wait()
 	if err != nil {
@@ -121,7 +121,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	if began.Incarnation < before.GetInstance().GetIncarnation()+1_000_000_000 {
 		t.Errorf("the new instance has the incarnation %d, and a restored one has %d", began.Incarnation, before.GetInstance().GetIncarnation())
 	}
-	second, err := backup.Create(ctx, cl, backup.Dir(t.TempDir()), time.Now, silent)
+	second, err := backup.CreateWith(ctx, cl, backup.Dir(t.TempDir()), backup.CreateOptions{Progress: silent})
 	if err != nil || second.Instances != m.Instances+1 {
 		t.Errorf("the second backup has %d instances, the first %d: %v", second.Instances, m.Instances, err)
 	}
@@ -168,7 +168,7 @@ func TestBackupSurvivesFailures(t *testing.T) {
 	dir := backup.Dir(t.TempDir())
 	var m *backup.Manifest
 	losing(old, func(p backup.Progress) (err error) {
-		m, err = backup.Create(ctx, cl, dir, time.Now, p)
+		m, err = backup.CreateWith(ctx, cl, dir, backup.CreateOptions{Progress: p})
 		return err
 	})
 	if again, err := backup.Verify(ctx, dir, m.Name, silent); err != nil || again.Instances != 60 {

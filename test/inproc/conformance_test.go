@@ -212,7 +212,7 @@ func TestConformanceSurvivesARestore(t *testing.T) {
 		before := w.everything(ids)
 
 		dir := backup.Dir(t.TempDir())
-		made, err := backup.Create(t.Context(), old.Client(), dir, w.clock, silent)
+		made, err := backup.CreateWith(t.Context(), old.Client(), dir, backup.CreateOptions{Now: w.clock, Progress: silent})
 		w.must(err)
 		fresh := clockedCluster(t, w.fixture, Options{Nodes: 1, Shards: 3}, func(int, *server.Config) {})
 		_, err = backup.Restore(t.Context(), fresh.Client(), dir, made.Name, backup.RestoreOptions{Progress: silent})

@@ -122,7 +122,7 @@ func TestTheInstancesOfADeviationAreComplete(t *testing.T) {
 		}
 
 		dir := backup.Dir(t.TempDir())
-		m, err := backup.Create(ctx, s.cl, dir, time.Now, silent)
+		m, err := backup.CreateWith(ctx, s.cl, dir, backup.CreateOptions{Progress: silent})
 		s.must(m, err)
 		s.cl = Start(t, Options{Nodes: 1, Replicas: 1, Shards: 2}).Client()
 		s.must(backup.Restore(ctx, s.cl, dir, m.Name, backup.RestoreOptions{Progress: silent}))

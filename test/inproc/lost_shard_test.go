@@ -74,7 +74,7 @@ func loseShard(t *testing.T, shard uint32, empty bool) {
 	if _, err := backup.Verify(t.Context(), dir, partial.Name, silent); err != nil {
 		t.Fatal(err)
 	}
-	if removed, err := backup.Prune(t.Context(), dir, 1); err != nil || len(removed) > 0 {
+	if removed, err := backup.PruneCluster(t.Context(), dir, partial.ClusterID, 1); err != nil || len(removed) > 0 {
 		t.Fatalf("the partial backup has replaced %v: %v", removed, err)
 	}
 

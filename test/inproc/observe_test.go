@@ -112,7 +112,7 @@ func testPositionsSurviveARestore(t *testing.T) {
 	write("new-")
 	old.Split(t, 2)
 	dir := backup.Dir(t.TempDir())
-	m, err := backup.Create(testContext(t), cl, dir, time.Now, silent)
+	m, err := backup.CreateWith(testContext(t), cl, dir, backup.CreateOptions{Progress: silent})
 	if err != nil {
 		t.Fatal(err)
 	}

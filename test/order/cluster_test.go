@@ -112,7 +112,7 @@ func (c *cluster) split() {
 
 func (c *cluster) restore() {
 	dir := backup.Dir(c.TempDir())
-	manifest, err := backup.Create(c.Context(), c.client, dir, time.Now, func(int) {})
+	manifest, err := backup.CreateWith(c.Context(), c.client, dir, backup.CreateOptions{Progress: func(int) {}})
 	c.must(err)
 	for _, node := range c.running {
 		c.nodes.Kill(node)

@@ -69,7 +69,7 @@ func (m *machines) restore() { m.restoreFrom(true) }
 // restoreFrom is restore. Unless the backup is whole, steps may have been lost since.
 func (m *machines) restoreFrom(whole bool) {
 	dir := backup.Dir(m.TempDir())
-	manifest, err := backup.Create(m.Context(), m.forBackups(), dir, m.now, func(int) {})
+	manifest, err := backup.CreateWith(m.Context(), m.forBackups(), dir, backup.CreateOptions{Now: m.now, Progress: func(int) {}})
 	m.must(err)
 	m.form(m.dice.between(1, 3))
 	m.restoring = true

@@ -76,6 +76,11 @@ func (c *Cluster) ReadState(_ context.Context, shard uint32, begin func() (io.Wr
 	return states.Write(leader, send)
 }
 
+// ReadShard is ReadState, since no shard is split.
+func (c *Cluster) ReadShard(ctx context.Context, shard uint32, begin func() (io.Writer, error)) error {
+	return c.ReadState(ctx, shard, begin)
+}
+
 // RecordBackup notes a backup in the catalog.
 func (c *Cluster) RecordBackup(_ context.Context, began time.Time, instances, bytes uint64) (*spexv1.RecordBackupResponse, error) {
 	c.mu.Lock()

@@ -178,7 +178,7 @@ func (s *site) send(st step, o *statev1.Observation) {
 // restoreAt takes a backup now, and restores it at a time.
 func (s *site) restoreAt(now time.Time) {
 	dir := backup.Dir(s.TempDir())
-	manifest, err := backup.Create(s.Context(), s.cluster, dir, func() time.Time { return s.cluster.Now }, func(int) {})
+	manifest, err := backup.CreateWith(s.Context(), s.cluster, dir, backup.CreateOptions{Now: func() time.Time { return s.cluster.Now }, Progress: func(int) {}})
 	must(s.T, err)
 	s.form("second", now)
 	_, err = backup.Restore(s.Context(), s.cluster, dir, manifest.Name, backup.RestoreOptions{Progress: func(int) {}})
