@@ -146,7 +146,7 @@ func (c *Client) AsyncStats() AsyncStats { return c.async.stats() }
 // A step waits for the beginning of its instance for Async.BeginWait.
 //
 // An unusable field costs only that field. The client leaves out the fields of data and metadata that are malformed, and then the largest
-// until the rest is within the limits. From feature level 11 on, rules that read them are unchecked. It also leaves out times and causes
+// until the rest is within the limits. Rules that read them are unchecked. It also leaves out times and causes
 // that a server would refuse. It counts each loss in AsyncStats.DroppedFields, and logs one a minute. An unusable request id is
 // replaced by its hash, also in WithAfter.
 //

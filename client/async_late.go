@@ -23,7 +23,6 @@ const (
 )
 
 // sendLate sends a call that has waited for so long that the cluster no longer knows its request id.
-// Below feature level 11, that holds for every call older than the request window.
 func sendLate(ctx context.Context, b asyncBackend, sc stepCall, after uint64, unknown error) (*spexv1.StepResponse, error) {
 	if sc.init != nil {
 		return lateInit(ctx, b, sc, unknown)

@@ -308,7 +308,7 @@ func TestAsyncClose(t *testing.T) {
 // The handler decides what a call returns.
 func TestHandlerDecides(t *testing.T) {
 	other := errors.New("other")
-	deviation := &spexv1.StepResponse{Spec: "s", Verdict: typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT}
+	deviation := &spexv1.StepResponse{Spec: "s", Conformance: ConformanceUnclear, Verdict: typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT}
 	for _, tt := range []struct {
 		name    string
 		handler Handler

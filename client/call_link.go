@@ -28,8 +28,8 @@ type callLink struct {
 	ep  *endpoint
 	out *frames.Outbox
 	// opened is set once the stream is open, and ended once it takes no more calls. atHome is set once waiting steps
-	// may use it; see home. strict is set once the server has said that it ignores no field.
-	opened, ended, atHome, strict atomic.Bool
+	// may use it; see home.
+	opened, ended, atHome atomic.Bool
 	// defers is set once the server has said that it defers steps.
 	defers atomic.Bool
 	// crowded is set if several calls waited when the last message arrived.
@@ -82,7 +82,6 @@ func (l *callLink) run() {
 		work.Go(func() { l.send(stream) })
 		work.Go(func() { l.watch(token) })
 		header, _ := stream.Header() // receive returns the error
-		l.strict.Store(len(header.Get(protocol.StrictHeader)) > 0)
 		l.defers.Store(len(header.Get(protocol.DeferralHeader)) > 0)
 		err = l.receive(stream)
 	}

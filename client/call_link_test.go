@@ -15,11 +15,11 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// onEachRelease runs a test with servers that accept links, and with older ones.
-func onEachRelease(t *testing.T, f func(t *testing.T, old bool)) {
-	for _, old := range []bool{false, true} {
-		t.Run(fmt.Sprintf("old=%t", old), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { f(t, old) })
+// withAndWithoutLinks runs a test with links, and with nodes that refuse them.
+func withAndWithoutLinks(t *testing.T, f func(t *testing.T, noLinks bool)) {
+	for _, noLinks := range []bool{false, true} {
+		t.Run(fmt.Sprintf("noLinks=%t", noLinks), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { f(t, noLinks) })
 		})
 	}
 }

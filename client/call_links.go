@@ -16,7 +16,7 @@ const (
 	// linkPause is how long the client waits before it opens a link again that could not be
 	// opened, or that ended. Meanwhile it sends ordinary calls.
 	linkPause = 250 * time.Millisecond
-	// refusedPause is linkPause for a server that does not accept links: it runs an older release.
+	// refusedPause is linkPause after a link was refused, as by a proxy that does not pass it.
 	refusedPause = 30 * time.Second
 	// distrustFor is how long the client ignores a route that has failed. A node that is cut off never hears of its successor,
 	// and may go on naming itself as the leader.

@@ -47,9 +47,6 @@ func (c *Client) ApplySpecification(ctx context.Context, spec *typesv1.Specifica
 				return false, err
 			}
 		}
-		if err := requireFeatures(ctx, ep, spec); err != nil {
-			return false, err
-		}
 		stream, err := spexv1.NewSpecificationServiceClient(ep.conn).ApplySpecification(ctx)
 		if err != nil {
 			return false, err

@@ -39,7 +39,6 @@ type Client struct {
 	home  home
 	links callLinks
 	clock *ownClock
-	older olderServer
 
 	// endings has empty channels for flight.ended.
 	endings sync.Pool

@@ -128,7 +128,7 @@ func (c *ownClock) correct(ctx context.Context, ep *endpoint, sc stepCall) error
 	return nil
 }
 
-// compare asks a node for the time of the cluster. If the node does not tell it, as one of an earlier release, the correction stays.
+// compare asks a node for the time of the cluster. If the node does not tell it, the correction stays.
 func (c *ownClock) compare(ctx context.Context, ep *endpoint) (*comparison, error) {
 	var header metadata.MD
 	sent := time.Now()

@@ -30,8 +30,8 @@ type clockRig struct {
 }
 
 func newClockRig(t *testing.T, ahead time.Duration, dir string) *clockRig {
-	f := newNet("strict:1")
-	r := &clockRig{t: t, node: f.node("strict:1")}
+	f := newNet("a:1")
+	r := &clockRig{t: t, node: f.node("a:1")}
 	r.ahead.Store(int64(ahead))
 	tell := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		err := invoke(ctx, method, req, reply, cc, opts...)
@@ -48,7 +48,7 @@ func newClockRig(t *testing.T, ahead time.Duration, dir string) *clockRig {
 		o.now = func() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) }
 		o.DialOptions, o.Async.Dir = []grpc.DialOption{grpc.WithChainUnaryInterceptor(tell)}, dir
 		o.Logger = slog.New(slog.NewTextHandler(&r.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	}, "strict:1")
+	}, "a:1")
 	t.Cleanup(func() {
 		_ = r.Close()
 		f.stop()

@@ -28,8 +28,7 @@ type CountFilter struct {
 // Count returns how many instances are in each state, the fullest state first. The shards keep these numbers, so without
 // Where it takes no longer with more instances.
 //
-// When shards did not respond, it returns the numbers of the others and a *PartialError. If the server runs a release
-// without counts, the error matches ErrFeatureLevel. An *UnevaluatedError is as for List.
+// When shards did not respond, it returns the numbers of the others and a *PartialError. An *UnevaluatedError is as for List.
 func (c *Client) Count(ctx context.Context, filter CountFilter) (*spexv1.CountInstancesResponse, error) {
 	if filter.Where != "" {
 		return c.countMatching(ctx, filter)
@@ -39,7 +38,7 @@ func (c *Client) Count(ctx context.Context, filter CountFilter) (*spexv1.CountIn
 		return spexv1.NewCountServiceClient(ep.conn).CountInstances
 	})
 	if err != nil {
-		return nil, fromOlderServer(err, "count instances")
+		return nil, err
 	}
 	return resp, partial(resp.GetFailures())
 }

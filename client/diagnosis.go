@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"google.golang.org/protobuf/proto"
 
@@ -20,44 +18,32 @@ type Diagnoser interface {
 
 var _, _ Diagnoser = (*Client)(nil), (*inProcess)(nil)
 
-// Diagnose says what the instances of a deviation have in common. The client sets the namespace. Below feature level 10, the
-// error matches ErrFeatureLevel.
+// Diagnose says what the instances of a deviation have in common. The client sets the namespace.
 func (c *Client) Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error) {
 	req = proto.CloneOf(req)
 	req.Namespace = c.opts.Namespace
-	resp, err := unary(ctx, c, call{name: "Diagnose"}, req, func(ep *endpoint) rpc[spexv1.DiagnoseRequest, spexv1.DiagnoseResponse] {
+	return unary(ctx, c, call{name: "Diagnose"}, req, func(ep *endpoint) rpc[spexv1.DiagnoseRequest, spexv1.DiagnoseResponse] {
 		return spexv1.NewDiagnosisServiceClient(ep.conn).Diagnose
 	})
-	return resp, fromOlderServer(err, "find the instances of a deviation")
 }
 
-// ListAffected returns a page of the instances of a deviation. The client sets the namespace. Below feature level 10, the
-// error matches ErrFeatureLevel.
+// ListAffected returns a page of the instances of a deviation. The client sets the namespace.
 func (c *Client) ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest) (*spexv1.ListAffectedResponse, error) {
 	req = proto.CloneOf(req)
 	req.Namespace = c.opts.Namespace
-	resp, err := unary(ctx, c, call{name: "ListAffected"}, req, func(ep *endpoint) rpc[spexv1.ListAffectedRequest, spexv1.ListAffectedResponse] {
+	return unary(ctx, c, call{name: "ListAffected"}, req, func(ep *endpoint) rpc[spexv1.ListAffectedRequest, spexv1.ListAffectedResponse] {
 		return spexv1.NewDiagnosisServiceClient(ep.conn).ListAffected
 	})
-	return resp, fromOlderServer(err, "find the instances of a deviation")
 }
 
 func (m *inProcess) Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error) {
-	engine, ok := m.engine.(Diagnoser)
-	if !ok {
-		return nil, fmt.Errorf("client: the engine %T has no method Diagnose: %w", m.engine, errors.ErrUnsupported)
-	}
 	req = proto.CloneOf(req)
 	req.Namespace = m.opts.Namespace
-	return callEngine(ctx, m, engine.Diagnose, req)
+	return callEngine(ctx, m, m.engine.Diagnose, req)
 }
 
 func (m *inProcess) ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest) (*spexv1.ListAffectedResponse, error) {
-	engine, ok := m.engine.(Diagnoser)
-	if !ok {
-		return nil, fmt.Errorf("client: the engine %T has no method ListAffected: %w", m.engine, errors.ErrUnsupported)
-	}
 	req = proto.CloneOf(req)
 	req.Namespace = m.opts.Namespace
-	return callEngine(ctx, m, engine.ListAffected, req)
+	return callEngine(ctx, m, m.engine.ListAffected, req)
 }

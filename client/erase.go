@@ -4,10 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"google.golang.org/grpc/codes"
-
 	"github.com/spexio/spex/internal/spec"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -37,8 +34,7 @@ type Erasure struct {
 // ErasureStatus tells when.
 //
 // After an error, the Erasure describes what was begun, and the call may be repeated. *PartialError and
-// *UnevaluatedError are as for DeleteMatching. Below feature level 9, Where erases only the instances that exist, and the error
-// matches ErrFeatureLevel.
+// *UnevaluatedError are as for DeleteMatching.
 func (c *Client) Erase(ctx context.Context, filter EraseFilter) (Erasure, error) {
 	var sum Erasure
 	var missing incompleteness
@@ -59,13 +55,6 @@ func (c *Client) Erase(ctx context.Context, filter EraseFilter) (Erasure, error)
 		sum.Absent = append(sum.Absent, resp.GetAbsent()...)
 		if ids, token = ids[n:], resp.GetNextPageToken(); len(ids) > 0 || token != "" {
 			continue
-		}
-		if filter.Where != "" && !filter.DryRun && !resp.GetErasesEnded() {
-			return sum, &Error{
-				Reason: typesv1.Reason_REASON_FEATURE_LEVEL, Code: codes.FailedPrecondition,
-				Message: "the instances that match are being erased, but the values of deleted and pruned instances stay in reports until the cluster has " +
-					"feature level 9: finish the upgrade, and erase again",
-			}
 		}
 		return sum, joined(missing.errors())
 	}

@@ -8,10 +8,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/text/steptext"
-	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -173,7 +171,7 @@ type DeviationError struct {
 
 // Error returns the conformance, the step and the explanation.
 func (e *DeviationError) Error() string {
-	r := withConformance(e.Response)
+	r := e.Response
 	what := r.GetConformance()
 	if e.Is(ErrTransitionTimeout) {
 		what = "transition timeout"
@@ -189,15 +187,6 @@ func (e *DeviationError) Error() string {
 		s += ": " + steptext.Prose(why)
 	}
 	return s
-}
-
-// withConformance returns r, or a completed copy of a response that a program has built without a conformance.
-func withConformance(r *spexv1.StepResponse) *spexv1.StepResponse {
-	if r.GetConformance() == "" {
-		r = proto.CloneOf(r)
-		protocol.FillConformance(r)
-	}
-	return r
 }
 
 // noticed reports whether Spex found a run violation at this step: the steps of the instance
@@ -277,7 +266,7 @@ func rejection(r *spexv1.StepResponse) error {
 
 // deviates reports whether a step is stored and judged, and is not ok.
 func deviates(r *spexv1.StepResponse) bool {
-	switch withConformance(r).GetConformance() {
+	switch r.GetConformance() {
 	case ConformanceNew, ConformanceUnclear, ConformanceForbidden:
 		return true
 	}

@@ -92,6 +92,7 @@ func TestErrorTexts(t *testing.T) {
 	step := &spexv1.StepResponse{
 		Id: "order-1", Seq: 3, FromState: "new", Action: "pay", State: "paid", Rejected: true,
 		Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, Judgement: &typesv1.Judgement{Explanation: "no such action"},
+		Conformance: ConformanceForbidden, Explanation: "no such action",
 	}
 	for _, tc := range []struct {
 		err  error

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -18,7 +17,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/internal/verdict/conformance"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -98,10 +97,10 @@ type fakeCluster struct {
 	reject     bool
 	asked      map[string]int
 
-	// old makes the nodes behave like those of a release without the method Calls. routes are sent
-	// to the clients of the others.
-	old    bool
-	routes *spexv1.Routes
+	// noLinks makes the nodes refuse the method Calls, as a proxy may. Otherwise routes are sent
+	// to the clients.
+	noLinks bool
+	routes  *spexv1.Routes
 
 	// id names the cluster. An empty one has no specification.
 	id              string
@@ -110,6 +109,7 @@ type fakeCluster struct {
 
 func newCluster() *fakeCluster {
 	return &fakeCluster{
+		id:      "fake",
 		applied: make(map[string][]string), answers: make(map[string]*spexv1.StepResponse), asked: make(map[string]int),
 	}
 }
@@ -141,6 +141,7 @@ func (f *fakeCluster) judge(requestID string, a *spexv1.StepResponse) {
 	if f.asked[requestID] <= f.judgeAfter {
 		a.Verdict, a.Rejected = typesv1.Verdict_VERDICT_PENDING, false
 	}
+	a.Conformance = conformance.Of(conformance.Facts{Verdict: a.Verdict})
 }
 
 // order returns the request ids that were applied to an instance, in their order.
@@ -160,8 +161,6 @@ type fakeNode struct {
 	spexv1.UnimplementedBackupServiceServer
 
 	address string
-	// strict is set for an address that begins with this word. Other nodes would ignore data.
-	strict  bool
 	cluster *fakeCluster
 	lis     *bufconn.Listener
 	srv     *grpc.Server
@@ -248,11 +247,7 @@ func newNet(addresses ...string) *fakeNet {
 	f := &fakeNet{fakeCluster: newCluster(), nodes: make(map[string]*fakeNode)}
 	for _, a := range addresses {
 		n := &fakeNode{address: a, cluster: f.fakeCluster, lis: bufconn.Listen(1 << 16), srv: grpc.NewServer(), stopped: make(chan struct{})}
-		if n.strict = strings.HasPrefix(a, "strict"); n.strict {
-			n.srv.RegisterService(protocol.StrictInstanceService(), n)
-		} else {
-			spexv1.RegisterInstanceServiceServer(n.srv, n)
-		}
+		spexv1.RegisterInstanceServiceServer(n.srv, n)
 		spexv1.RegisterSpecificationServiceServer(n.srv, n)
 		spexv1.RegisterModelServiceServer(n.srv, n)
 		spexv1.RegisterClusterServiceServer(n.srv, n)
@@ -403,17 +398,14 @@ func (n *fakeNode) TransitionStream(s grpc.BidiStreamingServer[spexv1.Transition
 }
 
 // Calls answers each call as the method of the same name does. A fault without a detail ends the
-// stream. A node of an older release does not know the method.
+// stream.
 func (n *fakeNode) Calls(s grpc.BidiStreamingServer[spexv1.CallsRequest, spexv1.CallsResponse]) error {
-	if n.cluster.old {
+	if n.cluster.noLinks {
 		return n.UnimplementedInstanceServiceServer.Calls(s)
 	}
 	ctx, end := context.WithCancelCause(s.Context())
 	defer end(nil)
 	var sending sync.Mutex
-	if n.strict {
-		_ = s.SetHeader(metadata.Pairs(protocol.StrictHeader, "1"))
-	}
 	if err := s.Send(&spexv1.CallsResponse{Routes: n.cluster.routes}); err != nil {
 		return err
 	}

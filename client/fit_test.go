@@ -20,10 +20,10 @@ import (
 func TestAnUnusableFieldCostsNoQueuedCall(t *testing.T) {
 	for _, dir := range []string{"", t.TempDir()} {
 		synctest.Test(t, func(t *testing.T) {
-			net, ctx := newNet("strict:1"), t.Context()
+			net, ctx := newNet("a:1"), t.Context()
 			defer net.stop()
 			var log strings.Builder
-			c := net.client(t, func(o *Options) { o.Async.Dir, o.Logger = dir, slog.New(slog.NewTextHandler(&log, nil)) }, "strict:1")
+			c := net.client(t, func(o *Options) { o.Async.Dir, o.Logger = dir, slog.New(slog.NewTextHandler(&log, nil)) }, "a:1")
 			defer c.Close()
 			long, now := strings.Repeat("x", 2000), time.Now()
 			given := map[string]string{"amount": "5", "note": long, "raw": "\xff"}
@@ -34,7 +34,7 @@ func TestAnUnusableFieldCostsNoQueuedCall(t *testing.T) {
 			if s := c.AsyncStats(); err != nil || s.Stored != 2 || s.DroppedFields != 5 {
 				t.Fatalf("%+v, %v", s, err)
 			}
-			node := net.node("strict:1")
+			node := net.node("a:1")
 			begin, step := node.inits[0], node.steps[0]
 			if begin.Meta["__dropped__"] != "raw" || fmt.Sprint(step.Data) != "map[__dropped__:note,raw amount:5]" {
 				t.Errorf("meta %v, data %v", begin.Meta, step.Data)

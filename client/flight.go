@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"google.golang.org/grpc"
@@ -85,7 +84,6 @@ func (f *flight) timed() stepCall {
 }
 
 func (c *Client) newFlight(ctx context.Context, m *method, req, resp proto.Message, link *callLink) *flight {
-	c.older.adapt(req)
 	return &flight{progress: progress{call: call{name: m.name, write: true}}, c: c, ctx: ctx, method: m, req: req, resp: resp, link: link, begun: time.Now()}
 }
 
@@ -133,7 +131,7 @@ func (f *flight) board() bool {
 		return false
 	}
 	// A request must not wait in a link that is still opening: it would leave even if its caller has given up by then.
-	if !f.link.opened.Load() || isAsync(f.ctx) && !f.link.atHome.Load() || !f.link.strict.Load() && protocol.NeedsStrict(f.req) {
+	if !f.link.opened.Load() || isAsync(f.ctx) && !f.link.atHome.Load() {
 		f.next = f.link.ep
 		return false
 	}
@@ -252,27 +250,14 @@ func (f *flight) checkRoute(ep *endpoint, err error) {
 
 // invoke makes one ordinary call.
 func (f *flight) invoke(ctx context.Context, ep *endpoint) (sent bool, err error) {
-	path := f.method.path
-	if protocol.NeedsStrict(f.req) {
-		path += protocol.StrictSuffix
-	}
-	sent, err = invoke(f.req, func(to grpc.CallOption) error {
-		return ep.conn.Invoke(ctx, path, f.req, f.resp, grpc.StaticMethod(), to)
+	return invoke(f.req, func(to grpc.CallOption) error {
+		return ep.conn.Invoke(ctx, f.method.path, f.req, f.resp, grpc.StaticMethod(), to)
 	})
-	if path != f.method.path && status.Code(err) == codes.Unimplemented && !errors.Is(fromRPC(err), ErrNotGRPC) {
-		err = &Error{
-			Code: codes.Unimplemented, Reason: typesv1.Reason_REASON_FEATURE_LEVEL, NotApplied: true,
-			Message: "the server at " + ep.address + " is of an earlier release, which would ignore a part of the request, such as its data or its position: upgrade all nodes first",
-		}
-	}
-	return sent, err
 }
 
-// settle completes the response of an attempt, and returns the failure that decides about another one.
+// settle notes the outcome of an attempt, and returns the failure that decides about another one.
 func (f *flight) settle(sent bool, err error) error {
-	err = f.c.older.excuse(f.req, f.resp, err)
 	if err == nil {
-		protocol.FillConformance(f.resp)
 		f.c.home.noteUsed()
 	}
 	if f.part != nil {

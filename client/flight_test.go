@@ -19,14 +19,14 @@ import (
 
 // Every field of a request reaches the server, in each form of call, over a link and without one.
 func TestEveryFieldArrives(t *testing.T) {
-	onEachRelease(t, func(t *testing.T, old bool) {
-		dir, net, ctx := t.TempDir(), newNet("strict:1"), t.Context()
+	withAndWithoutLinks(t, func(t *testing.T, noLinks bool) {
+		dir, net, ctx := t.TempDir(), newNet("a:1"), t.Context()
 		defer net.stop()
-		net.old = old
-		node := net.node("strict:1")
+		net.noLinks = noLinks
+		node := net.node("a:1")
 		begin, step := protofill.All(&spexv1.InitInstanceRequest{}), protofill.All(&spexv1.TransitionRequest{})
 		calls := func() []stepCall { return []stepCall{{init: proto.CloneOf(begin)}, {step: proto.CloneOf(step)}} }
-		c := net.client(t, nil, "strict:1")
+		c := net.client(t, nil, "a:1")
 		defer c.Close()
 		c.sawCatalog(begin.MinCatalogIndex)
 		away := net.client(t, func(o *Options) { o.Async.Dir = dir }, "down:1")
@@ -42,10 +42,10 @@ func TestEveryFieldArrives(t *testing.T) {
 
 		// From the directory to the file of refused steps, and from there to the server.
 		check(t, away.Close())
-		other := newNet("strict:2")
+		other := newNet("b:1")
 		defer other.stop()
-		other.node("strict:2").script = []fault{reason(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND)}
-		back := other.client(t, func(o *Options) { o.Async.Dir = dir }, "strict:2")
+		other.node("b:1").script = []fault{reason(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND)}
+		back := other.client(t, func(o *Options) { o.Async.Dir = dir }, "b:1")
 		check(t, errors.Join(back.Flush(ctx), back.Close()))
 		file, err := ReadRefused(dir)
 		check(t, err)

@@ -17,7 +17,6 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/safefile"
 	"github.com/spexio/spex/internal/sys/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -155,16 +154,16 @@ func (h *home) admitSteps(ctx context.Context, ep *endpoint, link *callLink) err
 // wants to apply a specification.
 func (h *home) check(ctx context.Context, ep *endpoint, applying bool) error {
 	v, err := spexv1.NewClusterServiceClient(ep.conn).GetVersion(ctx, &spexv1.GetVersionRequest{})
-	if err != nil && status.Code(err) != codes.Unimplemented {
+	if err != nil {
 		return err
 	}
 	theirs, ours, dir := v.GetClusterId(), *cmp.Or(h.id.Load(), new(string)), h.c.opts.Async.Dir
 	switch {
-	case theirs == "" && v.GetFeatureLevel() >= feature.ClusterID:
+	case theirs == "":
 		return &Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Code: codes.Unavailable, Message: "the node at " + ep.address + " has not joined a cluster yet"}
-	case theirs != "" && (theirs == ours || v.GetRestored() || theirs == h.saved()):
+	case theirs == ours || v.GetRestored() || theirs == h.saved():
 	case ours == "" && (applying || dir == ""): // the first cluster of this client
-	case theirs != "" && ours != "" && ours != unnamedCluster && dir != "":
+	case ours != "" && ours != unnamedCluster && dir != "":
 		return wrongCluster("the steps in %s belong to the cluster %s, but the cluster at %s is %s: correct the address or restore a backup. To go on with this cluster as it is, run 'spex refused accept-cluster %[1]s'",
 			dir, ours, ep.address, theirs)
 	default: // there are no ids to compare, or no directory in which an operator could accept the cluster
@@ -172,7 +171,7 @@ func (h *home) check(ctx context.Context, ep *endpoint, applying bool) error {
 			return err
 		}
 	}
-	if theirs != "" && theirs != ours {
+	if theirs != ours {
 		if ours != "" && ours != unnamedCluster {
 			h.leave()
 		}
@@ -187,9 +186,7 @@ func (h *home) checkNotEmpty(ctx context.Context, ep *endpoint) error {
 	namespace := cmp.Or(h.c.opts.Namespace, "default")
 	req := &spexv1.ListSpecificationsRequest{Namespace: namespace, PageSize: 1, WithoutDeviations: true}
 	specs, err := spexv1.NewSpecificationServiceClient(ep.conn).ListSpecifications(ctx, req)
-	if len(specs.GetSpecifications()) > 0 || status.Code(err) == codes.Unimplemented {
-		return nil
-	} else if err != nil {
+	if err != nil || len(specs.GetSpecifications()) > 0 {
 		return err
 	}
 	// The instances of a deleted specification go on.
@@ -224,7 +221,7 @@ func (c *Client) AcceptCluster(ctx context.Context, dir string) (id string, err 
 		return "", err
 	}
 	if v.GetClusterId() == "" {
-		return "", errors.New("client: the server names no cluster: wait until it has joined one. With an earlier release, steps go on once their specification is applied")
+		return "", errors.New("client: the server names no cluster: wait until it has joined one")
 	}
 	return v.GetClusterId(), saveHome(dir, v.GetClusterId())
 }

@@ -43,14 +43,12 @@ func TestStepsWaitForTheirCluster(t *testing.T) {
 		{name: "a cluster in use", before: "A", after: "B", used: true},
 		{name: "no restore comes", before: "A", after: "B", accept: true},
 		{name: "an earlier directory", before: "A", after: "B", restart: true, released: true},
-		{name: "earlier servers", restart: true},
-		{name: "earlier servers, in memory", memory: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			onEachRelease(t, func(t *testing.T, old bool) {
+			withAndWithoutLinks(t, func(t *testing.T, noLinks bool) {
 				dir, net, ctx := t.TempDir(), newNet("a:1"), t.Context()
 				defer net.stop()
-				if net.old = old; tt.memory {
+				if net.noLinks = noLinks; tt.memory {
 					dir = ""
 				}
 				program := func() *Client {
@@ -82,7 +80,7 @@ func TestStepsWaitForTheirCluster(t *testing.T) {
 					_, err := c.AcceptCluster(ctx, dir)
 					check(t, err)
 				} else {
-					net.become(tt.after, false, tt.after != "")
+					net.become(tt.after, false, true)
 				}
 				check(t, c.Flush(ctxIn(t, 5*time.Second)))
 				if len(net.order("x")) != 2 || len(net.order("y")) != 1 {

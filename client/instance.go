@@ -104,7 +104,7 @@ func WithSpecVersion(version uint64) InitOption {
 }
 
 // WithEventClock makes the event times of its steps decide whether the instance is in time. Only the transition timeout
-// also passes by the clock of the cluster. It is for steps of the past, and needs feature level 7.
+// also passes by the clock of the cluster. It is for steps of the past.
 func WithEventClock() InitOption {
 	return initOption(func(c *stepCall) { c.init.EventClock = true })
 }
@@ -123,8 +123,7 @@ func WithQuietUntil(t time.Time) StepOption {
 // UPDATE ... RETURNING. Spex orders the steps of an instance by their versions, whatever their times say. Versions may skip
 // numbers, and two steps with one version stay two steps. Without WithEventTime, the step gets the time of the call.
 //
-// It excludes WithPosition, and has no effect below feature level 11. A server of an earlier release refuses the step with
-// ErrFeatureLevel, and an asynchronous one waits.
+// It excludes WithPosition.
 func WithVersion(version uint64) StepOption {
 	return stepOption(func(c *stepCall) {
 		c.step.Version = &version
@@ -137,8 +136,6 @@ func WithVersion(version uint64) StepOption {
 // WithData adds the values that rules read to the step, up to 16 fields and 1 KiB in all. Write a number like 59.90,
 // a time in RFC 3339, and a duration like 90s. The call copies the map. Data reaches histories, backups and
 // notifications: send no secrets. Format money from a decimal or from cents, because a float has rounding errors.
-//
-// Data needs feature level 7. Below it, the step fails with ErrFeatureLevel, and an asynchronous one waits.
 func WithData(data map[string]string) StepOption { return dataOption(data) }
 
 type dataOption map[string]string

@@ -3,14 +3,11 @@ package client
 import (
 	"context"
 	"iter"
-	"slices"
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -32,8 +29,7 @@ type ListFilter struct {
 	// the model can leave.
 	Stuck time.Duration
 	// Order, when set, yields the latest instances first. An instance that takes a step meanwhile
-	// moves to the front, and may be missed. A server of an earlier release yields at most MaxPage
-	// instances; if it does not know the order, List yields an error that matches ErrFeatureLevel.
+	// moves to the front, and may be missed.
 	Order spexv1.InstanceOrder
 	// Limit is the maximum number of instances to yield; 0 means all or, with an Order, MaxPage.
 	Limit int
@@ -79,34 +75,12 @@ func (f ListFilter) request(namespace, token string, left int) *spexv1.ListInsta
 		Order: f.Order, Paged: f.Order != spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED,
 	}
 	switch {
-	case req.Paged: // a server of an earlier release has only one page
+	case req.Paged:
 		req.PageSize = uint32(min(left, MaxPage))
 	case req.PageSize == 0 && f.Limit > 0:
 		req.PageSize = uint32(min(f.Limit, MaxPage))
 	}
 	return req
-}
-
-// sorted ensures that a page has the requested order. A server of an older release ignores the
-// order and sends the first page by id. If that page has a next page, sorted returns an error.
-// Otherwise the page has every instance, and sorted puts them in order.
-func sorted(req *spexv1.ListInstancesRequest, page *spexv1.ListInstancesResponse) error {
-	if req.Order == spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED {
-		return nil
-	}
-	if page.GetNextPageToken() != "" && page.GetReachedTime() == nil {
-		return &Error{
-			Reason: typesv1.Reason_REASON_FEATURE_LEVEL, Code: codes.Unimplemented, NotApplied: true,
-			Message: "the server cannot list instances by time: it runs an older release",
-		}
-	}
-	slices.SortStableFunc(page.GetInstances(), func(a, b *spexv1.Instance) int {
-		if req.Order == spexv1.InstanceOrder_INSTANCE_ORDER_CREATED {
-			return b.GetCreatedAt().AsTime().Compare(a.GetCreatedAt().AsTime())
-		}
-		return b.GetUpdatedAt().AsTime().Compare(a.GetUpdatedAt().AsTime())
-	})
-	return nil
 }
 
 // List yields the instances that match, ordered by shard and then by id, unless the filter has
@@ -132,9 +106,6 @@ func list(namespace string, filter ListFilter, read func(*spexv1.ListInstancesRe
 		for token, more := "", true; more; more = token != "" && (filter.Limit <= 0 || left > 0) {
 			req := filter.request(namespace, token, left)
 			page, err := read(req)
-			if err == nil {
-				err = sorted(req, page)
-			}
 			if err != nil {
 				yield(nil, err)
 				return

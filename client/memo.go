@@ -9,14 +9,12 @@ import (
 )
 
 // SetMemo keeps a few bytes for the next run of a source. It is idempotent, and needs the role writer. The client sets the namespace.
-// Below feature level 9, the error matches ErrFeatureLevel.
 func (c *Client) SetMemo(ctx context.Context, req *spexv1.SetMemoRequest) (*spexv1.SetMemoResponse, error) {
 	req = proto.CloneOf(req)
 	req.Namespace = c.opts.Namespace
-	resp, err := unary(ctx, c, call{name: "SetMemo"}, req, func(ep *endpoint) rpc[spexv1.SetMemoRequest, spexv1.SetMemoResponse] {
+	return unary(ctx, c, call{name: "SetMemo"}, req, func(ep *endpoint) rpc[spexv1.SetMemoRequest, spexv1.SetMemoResponse] {
 		return spexv1.NewSourceServiceClient(ep.conn).SetMemo
 	})
-	return resp, fromOlderServer(err, "keep a memo")
 }
 
 // ListMemos returns the memos of a source. It needs what SetMemo needs.
@@ -25,5 +23,5 @@ func (c *Client) ListMemos(ctx context.Context, source string) ([]*spexv1.Memo, 
 	resp, err := unary(ctx, c, call{name: "ListMemos"}, req, func(ep *endpoint) rpc[spexv1.ListMemosRequest, spexv1.ListMemosResponse] {
 		return spexv1.NewSourceServiceClient(ep.conn).ListMemos
 	})
-	return resp.GetMemos(), fromOlderServer(err, "keep a memo")
+	return resp.GetMemos(), err
 }

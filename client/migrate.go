@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spexio/spex/internal/spec"
@@ -47,7 +46,7 @@ func (c *Client) TrySpecification(ctx context.Context, s *typesv1.Specification,
 }
 
 // ChangeRollout begins, finishes or aborts a rollout in the namespace of the client. It moves no instance: unless the Where of the result
-// is empty, pass it to MigrateMatching. It needs the role owner and feature level 11, and may be repeated.
+// is empty, pass it to MigrateMatching. It needs the role owner, and may be repeated.
 func (c *Client) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRequest) (*spexv1.ChangeRolloutResponse, error) {
 	req = &spexv1.ChangeRolloutRequest{Namespace: c.opts.Namespace, Spec: req.GetSpec(), Action: req.GetAction(), Document: req.GetDocument()}
 	resp, err := unary(ctx, c, call{name: "ChangeRollout", write: true}, req,
@@ -69,7 +68,7 @@ type Migrator interface {
 var _, _ Migrator = (*Client)(nil), (*inProcess)(nil)
 
 // MigrateInstances moves the running instances of a specification to its newest version, where their state exists. Finished instances
-// move if that version has another retention, from feature level 9 on. It needs the role owner. Programs may send steps meanwhile.
+// move if that version has another retention. It needs the role owner. Programs may send steps meanwhile.
 //
 // The result is the sum of all pages, also after an error, and the call may be repeated. When shards did not respond, the error is a
 // *PartialError.
@@ -78,13 +77,13 @@ func (c *Client) MigrateInstances(ctx context.Context, name string) (*spexv1.Mig
 }
 
 // MigrateMatching is like MigrateInstances, for the instances that where selects; see ListFilter. The result counts the others among those
-// that stayed. An empty where selects all, and any other needs feature level 9.
+// that stayed. An empty where selects all.
 func (c *Client) MigrateMatching(ctx context.Context, name, where string) (*spexv1.MigrateInstancesResponse, error) {
 	return c.migrateSome(ctx, name, where, nil)
 }
 
 // MigrateSuperseded is like MigrateInstances, for the instances of 1 to 200 versions. A finished instance moves only with its next step,
-// unless a changed rule needs its earlier steps, or its deadlines could change. It needs feature level 12.
+// unless a changed rule needs its earlier steps, or its deadlines could change.
 func (c *Client) MigrateSuperseded(ctx context.Context, name string, versions []uint64) (*spexv1.MigrateInstancesResponse, error) {
 	if len(versions) == 0 {
 		return nil, fmt.Errorf("%w: name at least one superseded version", ErrInvalidArgument)
@@ -102,22 +101,13 @@ func (c *Client) migrateSome(ctx context.Context, name, where string, superseded
 	})
 }
 
-// migratingEngine is an optional part of an Engine.
-type migratingEngine interface {
-	MigrateInstances(ctx context.Context, req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error)
-}
-
 func (m *inProcess) MigrateInstances(ctx context.Context, name string) (*spexv1.MigrateInstancesResponse, error) {
 	return m.MigrateMatching(ctx, name, "")
 }
 
 func (m *inProcess) MigrateMatching(ctx context.Context, name, where string) (*spexv1.MigrateInstancesResponse, error) {
 	return migrate(m.opts.Namespace, name, where, func(req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error) {
-		engine, ok := m.engine.(migratingEngine)
-		if !ok {
-			return nil, fmt.Errorf("client: the engine %T has no method MigrateInstances: %w", m.engine, errors.ErrUnsupported)
-		}
-		return callEngine(ctx, m, engine.MigrateInstances, req)
+		return callEngine(ctx, m, m.engine.MigrateInstances, req)
 	})
 }
 

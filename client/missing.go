@@ -8,7 +8,7 @@ import (
 
 // MarkMissing names up to MaxBatch steps that have happened, and that the program cannot send. Spex then leaves unchecked what these steps
 // could explain. It is for a program that sends batches: the asynchronous calls do this by themselves. It returns when the marks are stored.
-// It is idempotent, and marks nothing below feature level 11.
+// It is idempotent.
 func (c *Client) MarkMissing(ctx context.Context, steps []*spexv1.MissingStep) error {
 	return c.sendDropped(ctx, &spexv1.DroppedSteps{Namespace: c.opts.Namespace, Steps: steps})
 }

@@ -2,38 +2,12 @@ package client
 
 import (
 	"context"
-	"slices"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/feature"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
-
-// requireFeatures refuses a server of an earlier release that would drop a part of the
-// specification.
-func requireFeatures(ctx context.Context, ep *endpoint, s *typesv1.Specification) error {
-	level, fields := uint32(feature.Introduce), "model: specification and on_error.coverage_gap"
-	if len(s.GetStays()) > 0 || slices.ContainsFunc(s.GetParts(), func(p *typesv1.SpecificationPart) bool { return len(p.GetStays()) > 0 }) {
-		level, fields = feature.Stays, "transitions with 'in'"
-	} else if slices.ContainsFunc(s.GetRules(), func(r *typesv1.Rule) bool { return r.GetWhen() != "" }) {
-		level, fields = feature.When, "rules with 'when'"
-	} else if len(s.GetRules())+len(s.GetData())+len(s.GetTimeouts())+len(s.GetDescription()) > 0 || s.GetErrorPolicy().GetRule() != 0 {
-		level, fields = feature.Rules, "rules, data, timeouts, description and on_error.rule"
-	} else if s.GetFirstModel() <= typesv1.FirstModel_FIRST_MODEL_LEARNED && s.GetErrorPolicy().GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
-		return nil
-	}
-	v, err := spexv1.NewClusterServiceClient(ep.conn).GetVersion(ctx, &spexv1.GetVersionRequest{})
-	if err != nil || v.GetFeatureLevel() >= level {
-		return err
-	}
-	return &Error{
-		Code: codes.FailedPrecondition, Reason: typesv1.Reason_REASON_FEATURE_LEVEL, NotApplied: true,
-		Message: "the server " + ep.address + " is of release " + v.GetVersion() + ", which does not know " + fields + ": upgrade the server, or leave these fields out",
-	}
-}
 
 // partial returns a *PartialError for the shards that did not answer, and nil when all did.
 func partial(failures []*spexv1.ShardFailure) error {

@@ -8,8 +8,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// The options in this file are for steps that are read from a system that already runs. Like a step without an action, they
-// need feature level 7. Below it, the step fails with ErrFeatureLevel, and an asynchronous one waits.
+// The options in this file are for steps that are read from a system that already runs.
 
 // Position is the place of a record in its source.
 type Position = typesv1.Position

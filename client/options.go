@@ -100,7 +100,7 @@ type Options struct {
 	// does not open the watch that reads them.
 	IgnoreTimeouts bool
 	// Sender names this program in each step; nil means SenderFromEnvironment. If it has a service or a release but no replica, the
-	// replica is the name of the host. An empty Sender names nothing. Steps keep their senders and traces from feature level 10 on.
+	// replica is the name of the host. An empty Sender names nothing.
 	Sender *Sender
 	// TraceID returns the trace of a step from the context of its call, or "". With OpenTelemetry, set it to spexotel.TraceID. Many
 	// goroutines call it concurrently.

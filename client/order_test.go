@@ -1,11 +1,9 @@
 package client
 
 import (
-	"context"
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -13,51 +11,22 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// TestListByTime: List yields the instances in the requested order, or an error. A server of an
-// older release does not know the order, and sends a page by id.
+// TestListByTime: List asks for the order and for a full page, and yields the instances as they come.
 func TestListByTime(t *testing.T) {
-	at := func(id string, created, updated int64) *spexv1.Instance {
-		return &spexv1.Instance{Id: id, CreatedAt: timestamppb.New(time.Unix(created, 0)), UpdatedAt: timestamppb.New(time.Unix(updated, 0))}
-	}
-	byID := []*spexv1.Instance{at("a", 3, 5), at("b", 2, 9), at("c", 1, 7)}
-	for _, tc := range []struct {
-		name  string
-		order spexv1.InstanceOrder
-		next  string
-		want  string
-	}{
-		{"an older server with everything on its page", spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, "", "b c a"},
-		{"the same by the beginning", spexv1.InstanceOrder_INSTANCE_ORDER_CREATED, "", "a b c"},
-		{"an older server with more", spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, "more", ""},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				net := newNet("a:1")
-				defer net.stop()
-				var asked []*spexv1.ListInstancesRequest
-				net.node("a:1").list = func(r *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
-					asked = append(asked, r)
-					return &spexv1.ListInstancesResponse{Instances: byID, NextPageToken: tc.next}, nil
-				}
-				c := net.client(t, nil, "a:1")
-				defer c.Close()
-				var got []string
-				var failed error
-				for in, err := range c.List(context.Background(), ListFilter{Order: tc.order}) {
-					if err != nil {
-						failed = err
-						continue
-					}
-					got = append(got, in.GetId())
-				}
-				if strings.Join(got, " ") != tc.want || errors.Is(failed, ErrFeatureLevel) != (tc.next != "") {
-					t.Errorf("got %v, %v, want %q", got, failed, tc.want)
-				}
-				if len(asked) != 1 || asked[0].Order != tc.order || asked[0].PageSize != MaxPage {
-					t.Errorf("the requests were %v", asked)
-				}
-			})
-		})
+	for _, order := range []spexv1.InstanceOrder{spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, spexv1.InstanceOrder_INSTANCE_ORDER_CREATED} {
+		var got []string
+		for in, err := range list("default", ListFilter{Order: order}, func(r *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
+			if r.Order != order || r.PageSize != MaxPage {
+				t.Errorf("the request is %v", r)
+			}
+			return &spexv1.ListInstancesResponse{Instances: []*spexv1.Instance{{Id: "b"}, {Id: "c"}, {Id: "a"}}}, nil
+		}) {
+			check(t, err)
+			got = append(got, in.GetId())
+		}
+		if strings.Join(got, " ") != "b c a" {
+			t.Errorf("%v: got %v", order, got)
+		}
 	}
 }
 
@@ -85,16 +54,4 @@ func TestListByTimeGoesOn(t *testing.T) {
 	if strings.Join(got, " ") != "b a" || partial == nil || len(partial.Failures) != 1 || filter.Progress.Examined() != 21 || filter.Progress.Reached().Unix() != 5 {
 		t.Errorf("got %v, %v after %d instances, back to %v", got, partial, filter.Progress.Examined(), filter.Progress.Reached())
 	}
-}
-
-func TestCountAtAnOlderServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		net := newNet("a:1")
-		defer net.stop()
-		c := net.client(t, nil, "a:1")
-		defer c.Close()
-		if counts, err := c.Count(t.Context(), CountFilter{}); counts != nil || !errors.Is(err, ErrFeatureLevel) {
-			t.Errorf("got %v, %v", counts, err)
-		}
-	})
 }

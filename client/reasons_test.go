@@ -66,10 +66,10 @@ func TestFateOfAWaitingStep(t *testing.T) {
 
 // Steps that wait in memory for an operator hold up neither callers nor Flush, and the log and Close tell of them.
 func TestWaitingInMemory(t *testing.T) {
-	onEachRelease(t, func(t *testing.T, old bool) {
+	withAndWithoutLinks(t, func(t *testing.T, noLinks bool) {
 		net := newNet("a:1")
 		defer net.stop()
-		net.old, net.node("a:1").script = old, slices.Repeat([]fault{reason(typesv1.Reason_REASON_UNAUTHENTICATED)}, 1000)
+		net.noLinks, net.node("a:1").script = noLinks, slices.Repeat([]fault{reason(typesv1.Reason_REASON_UNAUTHENTICATED)}, 1000)
 		var log bytes.Buffer
 		var closed atomic.Int64
 		c := net.client(t, func(o *Options) {

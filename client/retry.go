@@ -12,7 +12,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -56,7 +55,6 @@ func unary[Req, Resp any](ctx context.Context, c *Client, cl call, req *Req, met
 	if err != nil {
 		return nil, err
 	}
-	protocol.FillConformance(resp)
 	return resp, nil
 }
 

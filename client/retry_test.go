@@ -60,10 +60,10 @@ func TestRetryScenarios(t *testing.T) {
 		{name: "too large", a: []fault{bare(codes.ResourceExhausted)}, want: ErrLimitExceeded, attempts: 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			onEachRelease(t, func(t *testing.T, old bool) {
+			withAndWithoutLinks(t, func(t *testing.T, noLinks bool) {
 				net := newNet("a:1", "b:1")
 				defer net.stop()
-				net.old = old
+				net.noLinks = noLinks
 				net.node("a:1").script, net.node("b:1").script = tc.a, tc.b
 				addresses := tc.addresses
 				if addresses == nil {

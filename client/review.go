@@ -112,12 +112,6 @@ func (c *Client) Acceptances(ctx context.Context, spec string, specVersion uint6
 			return nil, err
 		}
 		page := resp.GetAcceptances()
-		if page == nil {
-			return nil, &Error{
-				Code: codes.FailedPrecondition, Reason: typesv1.Reason_REASON_FEATURE_LEVEL, NotApplied: true,
-				Message: "the server is of a release that cannot list acceptances: upgrade it",
-			}
-		}
 		if n := len(page.GetAccepted()); n > 0 && proto.Equal(page.GetAccepted()[n-1].GetTransition(), req.AcceptancesAfter) {
 			return nil, &Error{Code: codes.Internal, Message: "the server has sent a page of acceptances twice: try another one", NotApplied: true}
 		}

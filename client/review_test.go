@@ -65,9 +65,6 @@ func TestReviews(t *testing.T) {
 		if err != nil || history.GetModel().GetSpecVersion() != 2 || history.GetEvents()[0].GetAdded() != 7 {
 			t.Errorf("history: %v, %v", history, err)
 		}
-		if list, err := c.Acceptances(ctx, "orders", 0); err == nil {
-			t.Errorf("a server that cannot list acceptances seems to have these: %v", list)
-		}
 		review.Owner = "nobody"
 		if _, err := c.AcceptDeviations(ctx, Acceptance{Review: review}); !errors.Is(err, ErrModelNotEquivalent) {
 			t.Errorf("refused with %v", err)

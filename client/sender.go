@@ -39,7 +39,7 @@ func SenderFromEnvironment() *Sender {
 // thisProcess is random, since process ids repeat in containers.
 var thisProcess = rand.Text()[:8]
 
-// processHeader names the process in each call. It is a header, since earlier releases would refuse a field.
+// processHeader names the process in each call.
 type processHeader map[string]string
 
 // GetRequestMetadata implements credentials.PerRPCCredentials.

@@ -1,14 +1,10 @@
 package client
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"google.golang.org/protobuf/proto"
-
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 func TestSenderFromEnvironment(t *testing.T) {
@@ -19,44 +15,6 @@ func TestSenderFromEnvironment(t *testing.T) {
 	}
 	if got := newStamper(&Sender{}, nil).sender; got != nil {
 		t.Errorf("an empty sender became %v", got)
-	}
-}
-
-func TestAnOlderServerGetsStepsWithoutSenders(t *testing.T) {
-	for name, send := range map[string]func(context.Context, *Client) error{
-		"step": func(ctx context.Context, c *Client) error {
-			_, err := c.Transition(ctx, "x", "pay", "paid")
-			return err
-		},
-		"batch": func(ctx context.Context, c *Client) error {
-			results, _ := c.TransitionBatch(ctx, []*TransitionRequest{{Id: "x"}, {Id: "x"}})
-			return ResultError(results[1])
-		},
-		"async": func(ctx context.Context, c *Client) error {
-			if err := c.TransitionAsync(ctx, "x", "pay", "paid"); err != nil {
-				return err
-			}
-			return c.Flush(ctx)
-		},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			net := newNet("a:1")
-			defer net.stop()
-			node := net.node("a:1")
-			node.script = []fault{reason(typesv1.Reason_REASON_FEATURE_LEVEL)}
-			c := linked(net.client(t, func(o *Options) { o.Sender = &Sender{Service: "shop"} }, "a:1"))
-			defer c.Close()
-			for _, pause := range []time.Duration{0, time.Second, olderServerFor} {
-				time.Sleep(pause)
-				if err := send(t.Context(), c); err != nil {
-					t.Fatalf("%s: %v", name, err)
-				}
-				synctest.Wait()
-				if last := node.steps[len(node.steps)-1]; (last.Sender != nil) != (pause == olderServerFor) {
-					t.Errorf("%s, after %s: %v", name, pause, last)
-				}
-			}
-		})
 	}
 }
 

@@ -62,10 +62,10 @@ func TestStream(t *testing.T) {
 		{name: "a refusal is a result", a: []fault{reason(typesv1.Reason_REASON_SEQUENCE_MISMATCH)}, failed: []string{"x1"}, x: []string{"x2", "x3"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			onEachRelease(t, func(t *testing.T, old bool) {
+			withAndWithoutLinks(t, func(t *testing.T, noLinks bool) {
 				net := newNet("a:1", "b:1")
 				defer net.stop()
-				net.old = old
+				net.noLinks = noLinks
 				net.node("a:1").script, net.node("b:1").script = tc.a, tc.b
 				c := linked(net.client(t, nil, "a:1", "b:1"))
 				defer c.Close()
@@ -133,10 +133,10 @@ func TestStreamGivesUp(t *testing.T) {
 		{"never answered", hang, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			onEachRelease(t, func(t *testing.T, old bool) {
+			withAndWithoutLinks(t, func(t *testing.T, noLinks bool) {
 				net := newNet("a:1")
 				defer net.stop()
-				net.old = old
+				net.noLinks = noLinks
 				for range 10_000 {
 					net.node("a:1").script = append(net.node("a:1").script, tc.fault)
 				}
@@ -256,10 +256,10 @@ func TestStreamMisuse(t *testing.T) {
 
 // A step that every node refuses gets the reason as its result, and the stream goes on.
 func TestStreamLastingError(t *testing.T) {
-	onEachRelease(t, func(t *testing.T, old bool) {
+	withAndWithoutLinks(t, func(t *testing.T, noLinks bool) {
 		net := newNet("a:1")
 		defer net.stop()
-		net.old = old
+		net.noLinks = noLinks
 		net.node("a:1").script = []fault{nil, bare(codes.PermissionDenied)}
 		c := linked(net.client(t, nil, "a:1"))
 		defer c.Close()

@@ -14,8 +14,7 @@ type (
 	StepResponse = spexv1.StepResponse
 	// Applied is the answer of ApplyYAML and ApplySpecification.
 	Applied = spexv1.ApplySpecificationResponse
-	// Instance is an instance as Get and List return it. Its field NotChecked has every reason for which it is not fully checked, and
-	// is nil from a server before v0.7.0.
+	// Instance is an instance as Get and List return it. Its field NotChecked has every reason for which it is not fully checked.
 	Instance = spexv1.Instance
 	// Step is a step of a history.
 	Step = spexv1.Step
@@ -40,8 +39,7 @@ type (
 )
 
 // The values of the field Conformance, which says whether a step was fine. The field Explanation says why.
-// A Client fills both in for servers of older releases. Conformance is empty if it is not known: for a retry
-// whose verdict is no longer kept, and for an instance that has left its model on an older server.
+// Conformance is empty if it is not known, as for a retry whose verdict is no longer kept.
 const (
 	// ConformanceOK: the specification allows the step, or somebody has accepted it.
 	ConformanceOK = conformance.OK

@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -47,8 +45,7 @@ type Report struct {
 	// report. Cursors are long in a cluster of more than about 100 shards. There, only about every
 	// second to tenth report has a new cursor; the first report after a resumption always has one.
 	// The remaining reports have the cursor of an earlier report, and a watch that continues from
-	// such a cursor repeats a few reports. A server of an earlier release sends a cursor only with the
-	// last report of each of its messages.
+	// such a cursor repeats a few reports.
 	Cursor string
 }
 
@@ -225,42 +222,16 @@ func (w *watcher) run(ctx context.Context) error {
 	}
 }
 
-// newerKinds has the kinds of reports that releases have added, those of the newest release first.
-var newerKinds = [][]ReportKind{
-	{ReportPossibleDeviation},
-	{ReportRuleBroken, ReportRuleOverdue, ReportRuleUnchecked, ReportWithdrawn},
-}
-
 // connect watches over one connection until it fails, and returns nil when the program has left
 // the loop. answered reports whether the server answered.
 func (w *watcher) connect(ctx context.Context, ep *endpoint) (answered bool, err error) {
-	req := w.request()
-	answered, err = w.read(ctx, ep, req)
-	// A server of an earlier release refuses the kinds that it does not know. No such reports are made while it is in the cluster.
-	for _, newer := range newerKinds {
-		if answered || err == nil || !fromRPC(err).Is(ErrInvalidArgument) {
-			break
-		}
-		older := slices.DeleteFunc(slices.Clone(req.Kinds), func(k ReportKind) bool { return slices.Contains(newer, k) })
-		if len(older) == 0 || len(older) == len(req.Kinds) {
-			continue
-		}
-		req = w.request()
-		req.Kinds = older
-		answered, err = w.read(ctx, ep, req)
-	}
-	return answered, err
-}
-
-// read is connect for one request.
-func (w *watcher) read(ctx context.Context, ep *endpoint, req *spexv1.WatchRequest) (answered bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	silence := 2*w.heartbeat() + watchGrace
 	// The timer also covers the opening of the connection.
 	timer := time.AfterFunc(silence, cancel)
 	defer timer.Stop()
-	stream, err := spexv1.NewWatchServiceClient(ep.conn).Watch(ctx, req)
+	stream, err := spexv1.NewWatchServiceClient(ep.conn).Watch(ctx, w.request())
 	if err != nil {
 		return false, w.why(timer, err)
 	}
@@ -274,7 +245,6 @@ func (w *watcher) read(ctx context.Context, ep *endpoint, req *spexv1.WatchReque
 			return answered, errSilent
 		}
 		answered = true
-		protocol.FillConformance(resp)
 		w.countFailures(resp)
 		if !w.deliver(ep.address, resp) {
 			return true, nil

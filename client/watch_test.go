@@ -50,7 +50,7 @@ type watchNode struct {
 	srv     *grpc.Server
 	conduct func(req *spexv1.WatchRequest, s grpc.ServerStreamingServer[spexv1.WatchResponse]) (done bool, err error)
 	// cursors is the distance between reports that have their own cursor. The first report of a
-	// response has one too. 0 is a server of an earlier release.
+	// response has one too. With 0, no report has one.
 	cursors int
 	// batch is how many reports a response carries at most.
 	batch int

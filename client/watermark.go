@@ -9,24 +9,21 @@ import (
 )
 
 // SetWatermark says how far a source of steps has read. Deadlines and timeouts of its specifications pass only behind that time, until a
-// request without specifications ends the source. It is idempotent, and needs the role writer. The client sets the namespace. Below
-// feature level 9, the error matches ErrFeatureLevel.
+// request without specifications ends the source. It is idempotent, and needs the role writer. The client sets the namespace.
 func (c *Client) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
 	req = proto.CloneOf(req)
 	req.Namespace = c.opts.Namespace
-	resp, err := unary(ctx, c, call{name: "SetWatermark"}, req, func(ep *endpoint) rpc[spexv1.SetWatermarkRequest, spexv1.SetWatermarkResponse] {
+	return unary(ctx, c, call{name: "SetWatermark"}, req, func(ep *endpoint) rpc[spexv1.SetWatermarkRequest, spexv1.SetWatermarkResponse] {
 		return spexv1.NewSourceServiceClient(ep.conn).SetWatermark
 	})
-	return resp, fromOlderServer(err, "keep a watermark")
 }
 
 // MarkLostCommits is for the relay of an outbox: it marks a page of the instances whose steps a database has lost. It is idempotent, and
-// needs the role writer. The client sets the namespace. Below feature level 12, the error matches ErrFeatureLevel.
+// needs the role writer. The client sets the namespace.
 func (c *Client) MarkLostCommits(ctx context.Context, req *spexv1.MarkLostCommitsRequest) (*spexv1.MarkLostCommitsResponse, error) {
 	req = proto.CloneOf(req)
 	req.Namespace = c.opts.Namespace
-	resp, err := unary(ctx, c, call{name: "MarkLostCommits"}, req, func(ep *endpoint) rpc[spexv1.MarkLostCommitsRequest, spexv1.MarkLostCommitsResponse] {
+	return unary(ctx, c, call{name: "MarkLostCommits"}, req, func(ep *endpoint) rpc[spexv1.MarkLostCommitsRequest, spexv1.MarkLostCommitsResponse] {
 		return spexv1.NewOutboxServiceClient(ep.conn).MarkLostCommits
 	})
-	return resp, fromOlderServer(err, "mark lost commits")
 }

@@ -30,7 +30,6 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 		return false, err
 	}
 	reasons := triage.Decide(triage.Gates{Deviation: true, Unchecked: c.failUnchecked}, c.scope(), resp)
-	triage.CompleteRows(resp.GetBlindSpots())
 	c.told = map[specStep]bool{}
 	for _, d := range resp.GetList() {
 		if !reasons.HasDeviation(d) {

@@ -12,23 +12,33 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/server"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// listing returns a fault that answers as a server of an earlier release does: with these deviations, up to the limit of the request.
+// listing returns a fault that answers with the list of these deviations of the specification order. It takes up to api.MaxDeviations.
 func listing(deviations []*spexv1.DeviationInfo, overflow *spexv1.DeviationOverflow) fault {
+	definition := &typesv1.Specification{Name: "order", FirstModel: typesv1.FirstModel_FIRST_MODEL_SPECIFICATION}
 	return func(req any, serve func() (any, error)) (any, error) {
 		r, ok := req.(*spexv1.ListDeviationsRequest)
 		if !ok {
 			return serve()
 		}
-		n := min(len(deviations), int(r.GetLimit()))
-		resp := &spexv1.ListDeviationsResponse{Deviations: deviations[:n], Truncated: n < len(deviations)}
-		if overflow != nil {
-			resp.Overflow, resp.Truncated, resp.OnlyOverflow = []*spexv1.DeviationOverflow{overflow}, true, true
+		in := triage.ListInput{
+			Steps: cli.MapSlice(deviations[:min(len(deviations), api.MaxDeviations)], proto.CloneOf),
+			Specs: map[string]triage.Spec{"order": {Versions: []*triage.Version{{Number: 1, Definition: definition, Applied: serverEpoch}}}},
 		}
+		if len(deviations) > api.MaxDeviations {
+			in.BlindSpots = []*spexv1.BlindSpot{{Kind: triage.Truncated}}
+		}
+		if overflow != nil {
+			in.Overflow = []*spexv1.DeviationOverflow{proto.CloneOf(overflow)}
+		}
+		resp := &spexv1.ListDeviationsResponse{Truncated: len(in.BlindSpots) > 0}
+		api.SetOverflow(resp, in.Overflow)
+		triage.List(resp, r, in, serverEpoch)
 		return resp, nil
 	}
 }
@@ -126,15 +136,11 @@ func TestSearchAndSortDeviations(t *testing.T) {
 	}
 	ids, _ := listed()
 	sh.mustRun(t, cli.ExitOK, "deviations", "assign", "web", ids[0])
-	earlier := newShell(withFault(t, s, listing(nil, nil)))
 	for flag, want := range map[string]string{
 		"--search=LOS": "lose", "--search=nothing": "", "--owner=web": "steal", "--unassigned": "lose", "--sort=last": "lose steal", "--sort=count": "steal lose",
 	} {
 		if _, got := listed(flag); got != want {
 			t.Errorf("%s lists %q, want %q", flag, got, want)
-		}
-		if code := earlier.run(t, "deviations", flag); code == cli.ExitOK || !strings.Contains(earlier.stderr.String(), "earlier release") {
-			t.Errorf("%s with a server that ignores it: exit %d: %s", flag, code, earlier.stderr.String())
 		}
 	}
 	for _, flags := range []string{"--sort=best", "--owner=web --unassigned", "--search=" + strings.Repeat("a", 257), "--owner=" + strings.Repeat("a", 257)} {

@@ -63,7 +63,7 @@ func (f *fakeCluster) GetStatus(_ context.Context, req *spexv1.GetStatusRequest)
 const fakeLevel = 3
 
 func (f *fakeCluster) GetVersion(context.Context, *spexv1.GetVersionRequest) (*spexv1.GetVersionResponse, error) {
-	return &spexv1.GetVersionResponse{Version: "v9.8.7", FeatureLevel: fakeLevel, GoVersion: "go1.26.0"}, nil
+	return &spexv1.GetVersionResponse{ClusterId: "c0ffee", Version: "v9.8.7", FeatureLevel: fakeLevel, GoVersion: "go1.26.0"}, nil
 }
 
 // healthyStatus is a cluster of three nodes and two shards.
@@ -104,7 +104,7 @@ func (f *fakeCluster) command(t *testing.T, name string) {
 	case "lose-n3":
 		s := healthyStatus()
 		s.Nodes[2].Gossip, s.Nodes[2].Reachable = "dead", false
-		s.Shards[1].Leader, s.Shards[1].LeaderName = "", ""
+		s.Shards[1].Leader, s.Shards[1].LeaderName, s.Shards[1].NoLeader = "", "", "n3 does not respond"
 		for _, g := range []*spexv1.ShardStatus{s.Catalog, s.Shards[0], s.Shards[1]} {
 			g.Replicas[2].State, g.Replicas[2].Error, g.Replicas[2].Lag = "unreachable", "connection refused", 4
 		}

@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -73,28 +72,9 @@ func shortPages(req any, serve func() (any, error)) (any, error) {
 	return serve()
 }
 
-// olderServer neither counts instances nor lists them by time, and refuses steps with fields that it would ignore. Of a
-// step it tells only the verdict: not the conformance, nor whether the specification allows it.
-func olderServer(req any, serve func() (any, error)) (any, error) {
-	if _, counts := req.(*spexv1.CountInstancesRequest); counts || protocol.NeedsStrict(req.(proto.Message)) {
-		return nil, errUnknownMethod
+// rejectsNew answers as if on_error made an error of each step that was never seen before.
+var rejectsNew = changeAnswers(func(answer proto.Message) {
+	if a, ok := answer.(*spexv1.StepResponse); ok && a.GetConformance() == "new" {
+		a.Rejected = true
 	}
-	if r, ok := req.(*spexv1.ListInstancesRequest); ok {
-		r.Order = 0
-	}
-	return changeAnswers(func(answer proto.Message) {
-		switch a := answer.(type) {
-		case *spexv1.StepResponse:
-			a.Allowed, a.Conformance, a.Explanation = false, "", ""
-			a.Rejected = a.GetVerdict() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
-		case *spexv1.ListDeviationsResponse:
-			for _, d := range a.GetDeviations() {
-				d.Allowed, d.Conformance = false, ""
-			}
-		case *spexv1.ListInstancesResponse:
-			for _, in := range a.GetInstances() {
-				in.Conformance = ""
-			}
-		}
-	})(req, serve)
-}
+})

@@ -128,15 +128,6 @@ func logEndSession(s session) {
 	s.says("watch --from oldest --kind rule_overdue,withdrawn --limit 2", 0, `rule "settled-soon" is overdue`, "2015-03-03", `takes back rule "settled-soon" is overdue`)
 }
 
-func TestReplayOnAClusterWithoutEventClocks(t *testing.T) {
-	t.Chdir(t.TempDir())
-	s := session{t, newShell(withFault(t, startServer(t), olderServer))}
-	s.apply("timed", "transition_timeout: 2d")
-	s.write("log.csv", "case,activity,time,to\nc,grant,2015-03-01,granted\n")
-	s.says("replay log.csv --spec timed --state to", 0, "ok 1", "deadlines were not checked", "!timeouts")
-	s.says("replay log.csv --spec timed --state to --data time --prefix a", 3, "upgrade all nodes")
-}
-
 func TestNamespacesWarnsOfStepsWithoutASpecification(t *testing.T) {
 	s := hireSession(t, "")
 	for _, command := range []string{"spec apply hire.yaml", "instance init hire a", "instance delete a", "spec delete hire --yes"} {

@@ -6,9 +6,6 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/feature"
-	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/transport"
 )
 
 const labelledOrder = `transitions: [[new, send, sent], {action: [row, check], in: any}]
@@ -109,17 +106,4 @@ rules: [{name: fresh, action: check, when: state == "ready", require: data.trips
 	s.steps("a" + check + "; b '' ready; b" + check + "; old '' ready; old" + check)
 	s.says("deviations --fail-on-deviation --fail-on-unchecked", cli.ExitOK)
 	s.steps("c '' kept; c '' ready; !c" + check)
-}
-
-func TestAnOlderClusterMovesFinishedInstancesAtOnce(t *testing.T) {
-	server := startServer(t)
-	s := newAlarms(t, server, labelledOrder)
-	s.parcel("!a", "by=post", heavyParcel)
-	older := withFault(t, server, func(req any, serve func() (any, error)) (any, error) {
-		if r, _ := req.(*spexv1.MigrateInstancesRequest); len(r.GetSupersededVersions()) > 0 {
-			return nil, transport.StatusFromError(feature.Refusal("it needs", feature.Heirs, feature.Heirs-1, feature.UpgradeAll))
-		}
-		return serve()
-	})
-	s.says(s.advice()+" --addr "+older.Addr(), cli.ExitOK, "1 instance moved", "is fixed")
 }

@@ -262,7 +262,7 @@ func (s *scenario) faultyAddr(t *testing.T, name string) string {
 	if name == "none" {
 		return s.server.Addr()
 	}
-	f := map[string]fault{"silent-shard": silentShard(), "pending-twice": slowJudge(2), "short-pages": shortPages, "older-server": olderServer}[name]
+	f := map[string]fault{"silent-shard": silentShard(), "pending-twice": slowJudge(2), "short-pages": shortPages, "rejects-new": rejectsNew}[name]
 	if f == nil {
 		t.Fatalf("unknown fault %q", name)
 	}

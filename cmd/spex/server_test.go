@@ -156,7 +156,7 @@ func withFault(t *testing.T, s *server.Server, f fault) address {
 	}))
 }
 
-// errUnknownMethod is the answer of a server that is older than a method.
+// errUnknownMethod is the answer of a server that lacks a method.
 var errUnknownMethod = status.Error(codes.Unimplemented, "unknown method")
 
 // refusal makes a gRPC error with a reason, as the server does.

@@ -27,10 +27,8 @@ func TestClusterUpgrade(t *testing.T) {
 }
 
 func TestUpgradeSeenFromAnOldNode(t *testing.T) {
-	other := startFake(t)
 	sh := shellOnCluster(t, func(s *spexv1.GetStatusResponse) {
 		s.FeatureLevel = fakeLevel
-		s.Nodes[0].FeatureLevel, s.Nodes[0].ClientAddress = 0, other.Addr() // it must be asked itself
 		s.Nodes[1].FeatureLevel, s.Nodes[1].Version = fakeLevel+1, "v2.0.0"
 		s.Nodes[2].FeatureLevel, s.Nodes[2].Version, s.Nodes[2].Reachable = 0, "", false
 	})

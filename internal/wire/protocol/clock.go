@@ -2,7 +2,7 @@ package protocol
 
 import "time"
 
-// These headers let the clock of a caller be compared with the cluster's. Earlier releases ignore them.
+// These headers let the clock of a caller be compared with the cluster's.
 const (
 	// SentAtHeader has the caller's clock when it sent a request with steps, in RFC 3339.
 	SentAtHeader = "spex-sent-at"

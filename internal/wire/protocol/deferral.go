@@ -12,8 +12,7 @@ import (
 // way, as in a flush. The sender then revokes its permit, and the client asks the leaders to store the steps at once.
 
 const (
-	// DeferralHeader with the value 1 marks a batch as deferrable. It is a header, since earlier releases would refuse a field. In the
-	// response to Calls, it says that the server defers steps.
+	// DeferralHeader with the value 1 marks a batch as deferrable. In the response to Calls, it says that the server defers steps.
 	DeferralHeader = "spex-deferrable"
 	// DeferralTick is the longest time for which a step is deferred.
 	DeferralTick = 100 * time.Millisecond

@@ -29,7 +29,6 @@ func (s *StateSum) Add(c *spexv1.StateCount) {
 	if s.states == nil {
 		s.states = map[key]*spexv1.StateCount{}
 	}
-	c.Deviating = max(c.Deviating, c.OffModel, c.Overdue) // a node of an earlier release leaves it out
 	k := key{c.Spec, c.State, c.SpecVersion, c.Other}
 	if old := s.states[k]; old != nil {
 		c.Instances += old.Instances

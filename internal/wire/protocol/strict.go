@@ -8,11 +8,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// This file keeps requests from servers that would ignore some of their fields, as the first releases do.
-//
-// Asking a server for its version is not enough: behind a load balancer, or after a reconnect, the next call may reach
-// another one. So the proof is a part of the call itself. A unary call has a second name, which only servers that refuse
-// unknown fields serve. A stream stays with one server, which sends a header.
+// This file has what the Go client of v0.8.0 asks of a server, as proof that it refuses unknown fields: a second name for each unary
+// call with steps, and a header for a stream. Both names have one handler.
 
 const (
 	// StrictSuffix makes the second name of InitInstance, Transition and TransitionBatch.
@@ -34,17 +31,4 @@ func StrictInstanceService() *grpc.ServiceDesc {
 		}
 	}
 	return &service
-}
-
-// NeedsStrict reports whether a request has fields that the first releases would ignore.
-func NeedsStrict(request any) bool {
-	switch r := request.(type) {
-	case *spexv1.TransitionRequest:
-		return len(r.GetData()) > 0 || r.GetQuietUntil() != nil || Observed(r)
-	case *spexv1.InitInstanceRequest:
-		return r.GetEventClock()
-	case *spexv1.TransitionBatchRequest:
-		return slices.ContainsFunc(r.GetTransitions(), func(step *spexv1.TransitionRequest) bool { return NeedsStrict(step) })
-	}
-	return false
 }

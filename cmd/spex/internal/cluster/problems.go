@@ -113,8 +113,7 @@ func groupProblems(s StatusJSON, groups []shardJSON) []string {
 	}
 	say(unformed, "is not formed yet", "are not formed yet")
 	for _, why := range slices.Sorted(maps.Keys(leaderless)) {
-		because := strings.TrimSuffix(": "+why, ": ") // an earlier release gives no reason
-		say(leaderless[why], "has no leader"+because, "have no leader"+because)
+		say(leaderless[why], "has no leader: "+why, "have no leader: "+why)
 	}
 	say(stopped, "cannot write: most of its voters are down or behind", "cannot write: most of their voters are down or behind")
 	than := fmt.Sprintf("fewer failures than the %d that %d replicas should survive", designed, s.ReplicasAsked)

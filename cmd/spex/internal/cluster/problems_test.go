@@ -47,8 +47,8 @@ func TestStatusSaysOnceWhatIsSoWithManyShards(t *testing.T) {
 		change func(s *StatusJSON)
 		want   []string
 	}{
-		"one without a leader": {func(s *StatusJSON) { s.Shards[1].Leader = "" }, []string{"shard 2 has no leader"}},
-		"no leaders":           {all(func(g *shardJSON) { g.Leader = "" }), []string{"shards 1, 2, 3, 4, 5 and 1 more have no leader"}},
+		"one without a leader": {func(s *StatusJSON) { s.Shards[1].Leader, s.Shards[1].NoLeader = "", "n1 is down" }, []string{"shard 2 has no leader: n1 is down"}},
+		"no leaders":           {all(func(g *shardJSON) { g.Leader, g.NoLeader = "", "n1 is down" }), []string{"shards 1, 2, 3, 4, 5 and 1 more have no leader: n1 is down"}},
 		"two copies": {all(func(g *shardJSON) { g.Replicas = g.Replicas[:2] }),
 			[]string{"shards 1, 2, 3, 4, 5 and 1 more have 2 replicas of the 3 asked for each"}},
 		"a voter of the catalog and of two shards is away": {func(s *StatusJSON) {

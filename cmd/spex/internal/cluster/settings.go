@@ -12,7 +12,6 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/report/settle"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -52,9 +51,8 @@ var clusterSettings = []setting{
 		showSettleTime},
 }
 
-// showSettleTime also knows the fixed time of an earlier release, which sends none.
 func showSettleTime(s *spexv1.ClusterSettings) string {
-	return cmp.Or(s.GetSettleTime().AsDuration(), settle.Quiet).String()
+	return s.GetSettleTime().AsDuration().String()
 }
 
 func parseSwitch(to **bool, v string) error {

@@ -2,11 +2,9 @@ package cluster
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io"
 	"slices"
-	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -65,7 +63,7 @@ the nodes one after another, and start the earlier release on the same data.`,
 				if err != nil {
 					return err
 				}
-				out.Nodes = upgradeNodes(cmd.Context(), a, status)
+				out.Nodes = upgradeNodes(status)
 				for _, n := range out.Nodes {
 					out.Releases[n.Release] = append(out.Releases[n.Release], n.Name)
 				}
@@ -83,31 +81,13 @@ the nodes one after another, and start the earlier release on the same data.`,
 	return cmd
 }
 
-// upgradeNodes describes the nodes. An older server does not tell their levels, so each is asked itself then.
-func upgradeNodes(ctx context.Context, a *cli.App, s *spexv1.GetStatusResponse) []upgradeNodeJSON {
+// upgradeNodes describes the nodes.
+func upgradeNodes(s *spexv1.GetStatusResponse) []upgradeNodeJSON {
 	nodes := make([]upgradeNodeJSON, len(s.GetNodes()))
-	var asking sync.WaitGroup
 	for i, n := range s.GetNodes() {
 		nodes[i] = upgradeNodeJSON{ID: n.GetId(), Name: labelOf(s, n.GetId()), Release: cmp.Or(n.GetVersion(), "unknown"), KnownLevel: n.GetFeatureLevel()}
-		if n.GetFeatureLevel() == 0 && n.GetReachable() {
-			o := client.Options{Addresses: []string{n.GetClientAddress()}, Timeout: cli.MinAttempt}
-			a.Identify(&o)
-			asking.Go(func() { nodes[i].KnownLevel = levelAt(ctx, o) })
-		}
 	}
-	asking.Wait()
 	return nodes
-}
-
-// levelAt returns the feature level that a server supports, or 0 if it cannot be reached from here.
-func levelAt(ctx context.Context, o client.Options) uint32 {
-	c, err := client.Dial(ctx, o)
-	if err != nil {
-		return 0
-	}
-	defer c.Close()
-	version, _ := c.Version(ctx)
-	return version.GetFeatureLevel()
 }
 
 func (u UpgradeJSON) highestLevel() uint32 {

@@ -18,8 +18,7 @@ import (
 // short because the drill also kills the server of the watch. The watch must then soon try another server.
 const drillHeartbeat = time.Second
 
-// drillKinds are the kinds of reports about an instance that did something wrong, in the order in which releases
-// got them.
+// drillKinds are the kinds of reports about an instance that did something wrong.
 var drillKinds = []typesv1.ReportKind{
 	typesv1.ReportKind_REPORT_KIND_DEVIATION, typesv1.ReportKind_REPORT_KIND_TIMEOUT, typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION,
 	typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, typesv1.ReportKind_REPORT_KIND_LOST_STEP,
@@ -112,11 +111,6 @@ func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []str
 	ready, failed := began, make(chan error, 1)
 	d.work.Go(func() {
 		err := d.collect(run, c, opts)
-		for len(opts.Kinds) > 1 && errors.Is(err, client.ErrInvalidArgument) {
-			// A server of an earlier release does not know the newest kinds, which are the last ones.
-			opts.Kinds = opts.Kinds[:len(opts.Kinds)-1]
-			err = d.collect(run, c, opts)
-		}
 		failed <- err
 		if err != nil {
 			d.missing = cmp.Or(d.missing, err.Error())

@@ -165,7 +165,7 @@ func TestWhatADrillHasNotChecked(t *testing.T) {
 		"a blind spot":     {after: after(2, &spexv1.BlindSpot{Kind: triage.RuleNeverRan}), want: "shop/order: not everything was checked: 1 rule never ran"},
 		"no step":          {after: after(1), want: "nothing was checked", deviationFails: true},
 		"reports are gone": {after: after(2), missing: "a gap", want: "a gap", deviationFails: true},
-		"an older release": {want: "older release"},
+		"no list":          {missing: "it is down", want: "it is down", deviationFails: true},
 	} {
 		g := (&drillWatch{before: after(1)}).decide(&drill.Deviations{Missing: c.missing}, c.after)
 		for _, service := range []bool{false, true} {

@@ -64,7 +64,6 @@ func (d *drillWatch) gates(ctx context.Context, found *drill.Deviations) gates {
 // decide does the work of gates. after is nil if there are no lists to compare.
 func (d *drillWatch) decide(found *drill.Deviations, after *standing) (g gates) {
 	failing := found.InFaults()
-	g.unchecked = cli.AnswerNo("the server does not say what was not checked: it runs an older release")
 	if after != nil {
 		noStep := "nothing was checked: " + d.noStep()
 		found.Checked, _ = after.since(d.before)

@@ -57,7 +57,7 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 	defer watch.end()
 	if watch.before == nil {
 		watch.end()
-		return fmt.Errorf("nothing was broken, because the drill cannot count your steps: %s", cmp.Or(watch.missing, "upgrade the servers, or leave out --no-load"))
+		return fmt.Errorf("nothing was broken, because the drill cannot count your steps: %s", watch.missing)
 	}
 	last := context.WithoutCancel(ctx)
 	d := &serviceDrill{
@@ -69,8 +69,8 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 		catchUp: func() { watch.awaitSources(last, a) },
 		steps: func() (uint64, error) {
 			now, err := readStanding(last, watch.options, watch.only)
-			if err != nil || now == nil {
-				return 0, fmt.Errorf("count your steps: %w", cmp.Or(err, errors.New("the server runs an older release")))
+			if err != nil {
+				return 0, fmt.Errorf("count your steps: %w", err)
 			}
 			_, n := now.since(watch.before)
 			return n, nil

@@ -30,9 +30,6 @@ func readStanding(ctx context.Context, options client.Options, only string) (*st
 		namespaces, err = c.Namespaces(ctx)
 		return err
 	})
-	if errors.Is(err, client.ErrFeatureLevel) {
-		return nil, nil
-	}
 	for _, n := range namespaces.GetNamespaces() {
 		if only != "" && n.GetName() != only {
 			continue

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spexio/spex/client"
@@ -50,24 +48,15 @@ func versionsUpTo(ctx context.Context, c *client.Client, name string, highest ui
 
 // Migrate moves the instances of the versions up to highest to the amended specification, which is applied. It does not select a
 // version that has another retention or a transition that is gone: that migration could delete or accuse instances.
-// Finished instances move with their next step, if the cluster can do that.
+// Finished instances move with their next step.
 func Migrate(ctx context.Context, c *client.Client, amended *spec.Specification, highest uint64) (*spexv1.MigrateInstancesResponse, error) {
 	numbers, err := movable(ctx, c, amended, highest)
 	if err != nil {
 		return nil, err
 	}
-	sum, err := untilNoneIsBusy(ctx, func() (*spexv1.MigrateInstancesResponse, error) {
+	return untilNoneIsBusy(ctx, func() (*spexv1.MigrateInstancesResponse, error) {
 		return c.MigrateSuperseded(ctx, amended.Name, numbers)
 	})
-	if !errors.Is(err, client.ErrFeatureLevel) {
-		return sum, err
-	}
-	var texts []string
-	for _, number := range numbers {
-		texts = append(texts, strconv.FormatUint(number, 10))
-	}
-	where := "spec_version in [" + strings.Join(texts, ", ") + "]"
-	return untilNoneIsBusy(ctx, func() (*spexv1.MigrateInstancesResponse, error) { return c.MigrateMatching(ctx, amended.Name, where) })
 }
 
 // movable returns the versions that Migrate selects.

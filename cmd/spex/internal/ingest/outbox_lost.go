@@ -3,7 +3,6 @@ package ingest
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -83,9 +82,6 @@ func (f lostFilter) read(ctx context.Context, a *cli.App, c *client.Client) (lis
 		return list, &client.PartialError{Failures: lines.GetFailures()}
 	}
 	all, err := view.ReadLost(ctx, c, f.spec)
-	if errors.Is(err, client.ErrInvalidArgument) {
-		return list, errors.New("the server is of an earlier release, which does not list lost commits: upgrade it")
-	}
 	if err != nil {
 		return list, err
 	}

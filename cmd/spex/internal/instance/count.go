@@ -86,12 +86,12 @@ With --where, the command reads the instances that match, as 'spex instance list
 func instanceCountsToJSON(namespace string, r *spexv1.CountInstancesResponse) instanceCountsJSON {
 	return instanceCountsJSON{
 		Namespace: namespace, Instances: r.GetInstances(), OffModel: r.GetOffModel(), Overdue: r.GetOverdue(), Truncated: r.GetTruncated(),
-		Deviating: max(r.GetDeviating(), r.GetOffModel(), r.GetOverdue()), // a server of an earlier release leaves it out
+		Deviating: r.GetDeviating(),
 		States: cli.MapSlice(r.GetStates(), func(s *spexv1.StateCount) stateCountJSON {
 			return stateCountJSON{
 				Spec: s.GetSpec(), SpecVersion: s.GetSpecVersion(), State: cli.Optional(s.GetState()),
 				Instances: s.GetInstances(), OffModel: s.GetOffModel(), Overdue: s.GetOverdue(),
-				Deviating: max(s.GetDeviating(), s.GetOffModel(), s.GetOverdue()),
+				Deviating: s.GetDeviating(),
 			}
 		}),
 	}

@@ -28,7 +28,7 @@ func (largeCluster) CountInstances(_ context.Context, req *spexv1.CountInstances
 		return &spexv1.CountInstancesResponse{Failures: []*spexv1.ShardFailure{{Shard: 2, Error: &typesv1.ErrorDetail{Reason: typesv1.Reason_REASON_NO_LEADER}}}}, nil
 	}
 	states := []*spexv1.StateCount{
-		{Spec: "order", SpecVersion: 1, State: "paid", Instances: 87, Overdue: 5, Deviating: 7}, {Spec: "order", SpecVersion: 2, Other: true, Instances: 3, OffModel: 3},
+		{Spec: "order", SpecVersion: 1, State: "paid", Instances: 87, Overdue: 5, Deviating: 7}, {Spec: "order", SpecVersion: 2, Other: true, Instances: 3, OffModel: 3, Deviating: 3},
 	}
 	return &spexv1.CountInstancesResponse{States: states[:min(2, req.GetLimit())], Truncated: req.GetLimit() < 2, Instances: 90, OffModel: 3, Overdue: 5, Deviating: 10}, nil
 }

@@ -26,7 +26,7 @@ func TestInstanceShowsDeadlines(t *testing.T) {
 		{"passed", &spexv1.Instance{Deadline: at, TimedOut: true}, []string{"timed out at 2026-01-02 03:04:05.000Z"}, "timed out"},
 		{"pruned", &spexv1.Instance{PruneAt: at}, []string{"pruned after 2026-01-02 03:04:05.000Z"}, ""},
 		{"both", &spexv1.Instance{Deadline: at, PruneAt: at, OffModel: true, TimedOut: true},
-			[]string{"timed out at 2026-01-02 03:04:05.000Z", "pruned after 2026-01-02 03:04:05.000Z"}, "off the model, timed out"},
+			[]string{"timed out at 2026-01-02 03:04:05.000Z", "pruned after 2026-01-02 03:04:05.000Z"}, "timed out"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var b strings.Builder

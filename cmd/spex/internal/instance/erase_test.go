@@ -23,7 +23,7 @@ func (erasingCluster) EraseInstances(_ context.Context, req *spexv1.EraseInstanc
 	if req.GetDryRun() {
 		return &spexv1.EraseInstancesResponse{Matched: 3}, nil
 	}
-	resp := &spexv1.EraseInstancesResponse{Erasure: 7, Matched: 2, Absent: req.GetIds(), ErasesEnded: req.GetWhere() != "" && req.GetNamespace() != "older"}
+	resp := &spexv1.EraseInstancesResponse{Erasure: 7, Matched: 2, Absent: req.GetIds(), ErasesEnded: req.GetWhere() != ""}
 	if req.GetNamespace() == "leaderless" {
 		resp.Failures = []*spexv1.ShardFailure{{Shard: 1}}
 	}
@@ -56,7 +56,6 @@ func TestEraseSucceedsOnlyWhenAllNodesAreDone(t *testing.T) {
 		{"--where true", "found 3 instances; nothing is erased", cli.ExitOK},
 		{"--where true --yes", `erased 2 instances in the namespace "default"`, cli.ExitOK},
 		{"--where true --yes --namespace leaderless", "1 shard could not be searched", cli.ExitFailed},
-		{"--where true --yes --namespace older", "the values of deleted and pruned instances stay in reports", cli.ExitFailed},
 		{"--where meta.a==id --yes", "it skipped 4 instances", cli.ExitFailed},
 		{"o-1 --namespace down", "it is down", cli.ExitNo},
 		{"o-1 --namespace busy --within 1ms", "it is busy", cli.ExitNo},

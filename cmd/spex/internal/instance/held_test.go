@@ -19,6 +19,7 @@ func TestNoteOfHeldSteps(t *testing.T) {
 		{&spexv1.Instance{Held: 2, HeldSince: since, WaitsFor: []string{"payment-9", "parcel-4"}}, "2 steps held since 2030-01-02 03:04:05Z for payment-9, parcel-4"},
 		{&spexv1.Instance{Held: 2, HeldSince: since}, "2 steps held since 2030-01-02 03:04:05Z"},
 	} {
+		tt.instance.NotChecked = &spexv1.NotChecked{Reasons: []*spexv1.Doubt{{Kind: doubtHeld, Label: "2 steps held"}}}
 		if got := instanceNote(InstanceToJSON(tt.instance)).Text; got != tt.want {
 			t.Errorf("got %q, want %q", got, tt.want)
 		}

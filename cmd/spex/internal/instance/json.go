@@ -1,7 +1,6 @@
 package instance
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -381,7 +380,7 @@ func stepToJSON(s *spexv1.Step) stepJSON {
 		OutcomeJSON:  view.OutcomeToJSON(s),
 		Data:         view.DataJSON(s.GetData()),
 		Findings:     cli.MapSlice(s.GetFindings(), view.RuleFindingToJSON),
-		Place:        cmp.Or(s.GetPlace(), s.GetSeq()), // an older server has no places
+		Place:        s.GetPlace(),
 		Late:         s.GetLate(),
 		ToldTwice:    s.GetToldTwice(),
 

@@ -1,10 +1,8 @@
 package instance
 
 import (
-	"fmt"
 	"time"
 
-	"github.com/spexio/spex/internal/verdict/missingstep"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -26,23 +24,4 @@ func missingStepsJSON(i *spexv1.Instance) []MissingStepJSON {
 		list = append(list, step)
 	}
 	return list
-}
-
-// lacks names each step that an instance of a server before v0.7.0 lacks.
-func lacks(i *spexv1.Instance) (lines []string) {
-	steps := missingStepsJSON(i)
-	if i.GetLacksStep() && len(steps) == 0 {
-		steps = []MissingStepJSON{{Reason: missingstep.TooLate}}
-	}
-	for _, m := range steps {
-		name := "a step"
-		if m.Action != "" {
-			name = fmt.Sprintf("the step %q", m.Action)
-		}
-		if m.EventTime != "" {
-			name += " of " + m.EventTime
-		}
-		lines = append(lines, name+", which "+missingstep.Why(m.Reason))
-	}
-	return lines
 }

@@ -1,7 +1,6 @@
 package instance
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -15,11 +14,8 @@ import (
 // The kinds of reasons that the commands name.
 const (
 	doubtPossible = "possible_deviation"
-	doubtOrder    = "order_unknown"
 	doubtLacks    = "lacks_step"
-	doubtRule     = "rule_unchecked"
 	doubtHeld     = "held"
-	doubtLost     = "lost"
 	doubtPending  = "pending"
 
 	labelOrder = "order unknown"
@@ -34,34 +30,7 @@ type doubtJSON struct {
 
 // doubtsOf returns every reason for which an instance is not fully checked.
 func doubtsOf(i *spexv1.Instance) []doubtJSON {
-	if i.GetNotChecked() == nil {
-		return olderDoubts(i)
-	}
 	return cli.MapSlice(i.GetNotChecked().GetReasons(), func(d *spexv1.Doubt) doubtJSON { return doubtJSON{d.GetKind(), d.GetLabel(), d.GetText()} })
-}
-
-// olderDoubts builds the reasons from the fields that a server before v0.7.0 sends.
-func olderDoubts(i *spexv1.Instance) []doubtJSON {
-	list := []doubtJSON{}
-	if i.GetOrderUnknown() {
-		list = append(list, doubtJSON{doubtOrder, labelOrder, "The steps are correct in the order shown, but not by their event times, which are too close to trust."})
-	}
-	for _, step := range lacks(i) {
-		list = append(list, doubtJSON{doubtLacks, "lacks a step", "It lacks " + step + "."})
-	}
-	for _, rule := range i.GetUncheckedRules() {
-		list = append(list, doubtJSON{doubtRule, "unchecked: " + rule, fmt.Sprintf("Rule %q could not be checked.", rule)})
-	}
-	count := func(kind string, steps uint32, what string) {
-		if steps > 0 {
-			label := cli.Plural(steps, "step") + " " + what
-			list = append(list, doubtJSON{kind, label, label + "."})
-		}
-	}
-	count(doubtHeld, i.GetHeld(), "held")
-	count(doubtLost, i.GetLost(), "lost")
-	count(doubtPending, i.GetAwaiting(), "not judged yet")
-	return list
 }
 
 // hasDoubt reports whether a list has a reason of one of some kinds.

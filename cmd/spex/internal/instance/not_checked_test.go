@@ -27,7 +27,6 @@ func TestEachReasonShowsThatAnInstanceIsNotChecked(t *testing.T) {
 		Checked json.RawMessage
 		Cases   []struct {
 			Reason doubtJSON
-			Older  *json.RawMessage
 		}
 	}
 	data, err := os.ReadFile("../../../../sdk/testdata/not_checked.json")
@@ -63,13 +62,6 @@ func TestEachReasonShowsThatAnInstanceIsNotChecked(t *testing.T) {
 		}
 		if text := drawn(InstanceHistoryJSON{InstanceJSON: i}); !strings.Contains(text, want.Text) || !slices.Equal(i.NotChecked, []doubtJSON{want}) {
 			t.Errorf("%s: JSON has %v, and the text is\n%s", want.Kind, i.NotChecked, text)
-		}
-		if c.Older == nil {
-			continue
-		}
-		i = with(parse(*c.Older))
-		if !hasDoubt(i.NotChecked, want.Kind) || instanceNote(i).Text != want.Label || i.conformanceCell().Text == "ok" {
-			t.Errorf("%s, from an older server: %v, %q", want.Kind, i.NotChecked, i.conformanceCell().Text)
 		}
 	}
 }

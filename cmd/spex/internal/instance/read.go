@@ -231,9 +231,6 @@ func drawSteps(w io.Writer, p cli.Painter, history []stepJSON) {
 
 func instanceNote(i InstanceJSON) cli.Cell {
 	var notes []string
-	if i.Conformance == "" && i.OffModel { // an older server says no more
-		notes = append(notes, "off the model")
-	}
 	if i.TimedOut {
 		notes = append(notes, "timed out")
 	}

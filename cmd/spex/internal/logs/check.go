@@ -303,7 +303,7 @@ func (c *logCheck) gate(s *logcheck.Summary, list *spexv1.DeviationSummary) erro
 	if list.GetFailing() > 0 && s.Deviating > 0 {
 		return cli.AnswerNo("deviations in %d of %s", s.Deviating, cli.Plural(s.Cases, "instance"))
 	}
-	if c.unchecked && c.clock.on() && c.clock.untimed > 0 && list.GetUncheckedGate() == "" {
+	if c.unchecked && c.clock.wanted && c.clock.untimed > 0 && list.GetUncheckedGate() == "" {
 		return cli.AnswerNo("not everything was checked: %s without a time", cli.Plural(c.clock.untimed, "step"))
 	}
 	return view.Gates{Deviation: true, Unchecked: c.unchecked}.Check(list)

@@ -114,7 +114,7 @@ func (c *logCheck) newReport(s *logcheck.Summary, list *spexv1.ListDeviationsRes
 		Timeouts:    s.Findings[logcheck.Timeout], OtherFindings: s.Ungrouped, Rules: []replayRuleJSON{},
 		Summary: view.VerdictToJSON(list), Notes: []string{},
 	}
-	if c.clock.on() {
+	if c.clock.wanted {
 		out.Until = view.JSONTime(c.clock.end)
 	}
 	for _, def := range specs {

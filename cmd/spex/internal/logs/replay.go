@@ -14,7 +14,6 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/report/triage"
@@ -146,13 +145,6 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 		if r.reading, err = f.reading(cmd, definition, log); err != nil {
 			return err
 		}
-		if f.adopt {
-			v, err := c.Version(ctx)
-			if err != nil {
-				return err
-			}
-			r.judgesAdoptions = v.GetClusterFeatureLevel() >= feature.Adoption
-		}
 		r.clock.wanted = !f.live && logcheck.HasDeadlines(definition)
 		if err := r.clock.prepare(ctx, a, log, path, &f.stepFlags); err != nil {
 			return err
@@ -192,7 +184,7 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 		}
 		return runErr
 	}
-	timed := r.clock.on() && logcheck.HasTimeouts(r.definition)
+	timed := r.clock.wanted && logcheck.HasTimeouts(r.definition)
 	standing := f.gates.ReadStanding(ctx, a, r.client, f.spec)
 	out.Specs, out.Notes = standing.JSON(), log.Notes()
 	if err := a.Emit(out, func(w io.Writer, p cli.Painter) {

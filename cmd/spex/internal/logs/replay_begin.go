@@ -10,15 +10,11 @@ import (
 
 // begin initialises or adopts the instance of a case. known is set if an earlier request had done so.
 func (c *caseRun) begin(ctx context.Context) (known bool, err error) {
-	timed, send := c.replayer.clock.on(), c.initialise
+	timed, send := c.replayer.clock.wanted, c.initialise
 	if c.Start.Adopted {
 		send = c.adopt
 	}
 	resp, err := send(ctx, timed)
-	if timed && !c.Start.Adopted && errors.Is(err, client.ErrFeatureLevel) {
-		c.replayer.clock.refused.Store(true)
-		return c.begin(ctx)
-	}
 	if failed(err) {
 		return errors.Is(err, client.ErrRequestIDReused) || errors.Is(err, client.ErrInstanceInUse), err
 	}
@@ -45,7 +41,7 @@ func (c *caseRun) initialise(ctx context.Context, timed bool) (*spexv1.StepRespo
 
 // adopt leaves a known instance as it is.
 func (c *caseRun) adopt(ctx context.Context, timed bool) (*spexv1.StepResponse, error) {
-	if c.Start.By != nil && c.replayer.judgesAdoptions {
+	if c.Start.By != nil {
 		_, err := c.replayer.client.Get(ctx, c.ID)
 		if errors.Is(err, client.ErrInstanceNotFound) {
 			return c.adoptByEvent(ctx, timed)

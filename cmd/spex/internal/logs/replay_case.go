@@ -139,7 +139,7 @@ func (r *replayer) examine(ctx context.Context, c *caseRun) error {
 
 // readFindings collects the findings about a case, if the specification can have any.
 func (r *replayer) readFindings(ctx context.Context, id string) error {
-	if !r.clock.on() && len(r.definition.GetRules()) == 0 {
+	if !r.clock.wanted && len(r.definition.GetRules()) == 0 {
 		return nil
 	}
 	if err := r.findings.read(ctx, r.client, id); errors.Is(err, client.ErrInstanceNotFound) {
@@ -247,7 +247,7 @@ func (c *caseRun) request(i int) *spexv1.TransitionRequest {
 		Id: c.ID, FromState: s.From, Action: s.Action, ToState: s.To, RequestId: c.requestID(c.Seq(i)), ExpectedSeq: c.Seq(i),
 		EventTime: timestampOf(c.EventOf(i).Time), Data: c.Data(i).Map(),
 	}
-	if clock := &c.replayer.clock; i == len(c.Steps)-1 && clock.on() {
+	if clock := &c.replayer.clock; i == len(c.Steps)-1 && clock.wanted {
 		req.QuietUntil = timestampOf(clock.end)
 	}
 	return req

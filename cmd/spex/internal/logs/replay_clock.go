@@ -5,7 +5,6 @@ import (
 	"context"
 	"os"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
@@ -14,24 +13,19 @@ import (
 
 // logClock makes the times of a log decide about deadlines, in place of the clock of the cluster.
 type logClock struct {
-	// wanted is set if the specification has deadlines, unless --live is given. refused is set once the cluster has
-	// turned out to be too old.
-	wanted  bool
-	refused atomic.Bool
+	// wanted is set if the specification has deadlines, unless --live is given.
+	wanted bool
 	// end is until when the log is complete, zero if it has no times. It is set before the first case is played.
 	end time.Time
 	// given is set if end is that of --until.
 	given bool
 	// earliest and latest return these times of what was read. They are nil unless the clock is wanted.
 	earliest, latest func() time.Time
-	// untimed counts the events without a time, and stepless the cases without a step that the cluster was too old to check.
-	untimed  int64
-	stepless atomic.Int64
+	// untimed counts the events without a time.
+	untimed int64
 	// timesHint, unless empty, says how to get the times read, in the place of the advice about columns.
 	timesHint string
 }
-
-func (c *logClock) on() bool { return c.wanted && !c.refused.Load() }
 
 // prepare decides how the end of the log is found, if the clock is wanted.
 func (c *logClock) prepare(ctx context.Context, a *cli.App, log *eventlog.Log, path string, f *stepFlags) error {
@@ -78,10 +72,7 @@ func (c *logClock) see(one eventlog.Case, first bool) error {
 
 // note says how far deadlines were checked. more follows the sentence about the end of the log.
 func (c *logClock) note(a *cli.App, more string) {
-	if c.refused.Load() {
-		a.Warnf("deadlines were not checked by the times of the log, since the cluster is too old for that: upgrade all nodes")
-	}
-	if !c.on() {
+	if !c.wanted {
 		return
 	}
 	if !c.end.IsZero() {
@@ -98,8 +89,5 @@ func (c *logClock) note(a *cli.App, more string) {
 	if c.untimed > 0 {
 		a.Warnf("deadlines were not checked for %s: times are missing in the log, or %s", cli.Plural(c.untimed, "step"),
 			cmp.Or(c.timesHint, "--timestamp has to name their column"))
-	}
-	if n := c.stepless.Load(); n > 0 {
-		a.Warnf("deadlines were not checked for %s without a new step, since the cluster is too old for that: upgrade all nodes", cli.Plural(n, "instance"))
 	}
 }

@@ -100,14 +100,11 @@ func (c *caseRun) beginAnew(ctx context.Context) error {
 // expire lets the deadlines before the end of the log pass, for an instance that gets no step. It does nothing unless the instance is
 // in the state, and next is the number of its next step.
 func (r *replayer) expire(ctx context.Context, id, state string, next uint64) error {
-	if !r.clock.on() || r.clock.end.IsZero() {
+	if !r.clock.wanted || r.clock.end.IsZero() {
 		return nil
 	}
 	_, err := r.send(ctx, &spexv1.TransitionRequest{Id: id, ToState: state, ExpectedSeq: next, QuietUntil: timestampOf(r.clock.end)})
-	switch {
-	case errors.Is(err, client.ErrFeatureLevel):
-		r.clock.stepless.Add(1)
-	case failed(err) && !errors.Is(err, client.ErrSequenceMismatch) && !errors.Is(err, client.ErrInstanceNotFound):
+	if failed(err) && !errors.Is(err, client.ErrSequenceMismatch) && !errors.Is(err, client.ErrInstanceNotFound) {
 		return err
 	}
 	return nil
@@ -116,7 +113,7 @@ func (r *replayer) expire(ctx context.Context, id, state string, next uint64) er
 // expireOthers lets the deadlines pass of the cases that earlier exports have begun, and that this one lacks: nothing has happened to
 // them. Their findings count for this replay.
 func (r *replayer) expireOthers(ctx context.Context, prefix string) error {
-	if !r.clock.on() || r.clock.end.IsZero() {
+	if !r.clock.wanted || r.clock.end.IsZero() {
 		return nil
 	}
 	feed := func(ctx context.Context, queue chan<- *client.Instance) error {

@@ -2,7 +2,6 @@ package logs
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -99,8 +98,7 @@ func (d *doubtCount) store(ctx context.Context, c *client.Client, specName strin
 	default:
 		return nil
 	}
-	_, err := c.SetWatermark(ctx, req)
-	if err != nil && !errors.Is(err, client.ErrFeatureLevel) { // an older cluster has no such list
+	if _, err := c.SetWatermark(ctx, req); err != nil {
 		return fmt.Errorf("update the list of what was not checked: %w", err)
 	}
 	return nil

@@ -41,8 +41,6 @@ type replayer struct {
 	definition *client.Specification
 	clock      logClock
 	findings   replayFindings
-	// judgesAdoptions is set with --adopt, if the cluster judges the record that adopts an instance.
-	judgesAdoptions bool
 
 	cases, done, events, ok, still, not, errs atomic.Int64
 	// These are the sums of the same fields of tally.
@@ -119,7 +117,7 @@ func (r *replayer) feed(ctx context.Context, cases iter.Seq2[eventlog.Case, erro
 		if err != nil {
 			return err
 		}
-		if r.values.see(c); r.continues && r.clock.on() {
+		if r.values.see(c); r.continues && r.clock.wanted {
 			r.played[c.ID] = true
 		}
 		if err := r.clock.see(c, r.cases.Add(1) == 1); err != nil {

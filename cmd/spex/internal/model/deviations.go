@@ -358,7 +358,6 @@ func markDeviations(ctx context.Context, a *cli.App, c *client.Client, req *spex
 	if err != nil {
 		return err
 	}
-	triage.CompleteRows(resp.GetBlindSpots())
 	marked := markedJSON{resp.GetChanged(), cli.MapSlice(resp.GetDeviations(), deviationToJSON), cli.MapSlice(resp.GetBlindSpots(), view.BlindSpotToJSON)}
 	return a.Emit(marked, func(w io.Writer, _ cli.Painter) {
 		for _, b := range resp.GetBlindSpots() {

@@ -2,7 +2,6 @@ package model
 
 import (
 	"context"
-	"errors"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
@@ -15,9 +14,7 @@ func diagnose(ctx context.Context, a *cli.App, c *client.Client, id string) *spe
 	if err == nil {
 		return resp
 	}
-	if !errors.Is(err, client.ErrFeatureLevel) {
-		a.Warnf("could not find out what its instances have in common: %v", err)
-	}
+	a.Warnf("could not find out what its instances have in common: %v", err)
 	return nil
 }
 

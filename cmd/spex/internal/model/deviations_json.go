@@ -100,7 +100,7 @@ func listToJSON(resp *spexv1.ListDeviationsResponse) []deviationJSON {
 	})
 }
 
-// asRule gives an element the fields that released programs expect of a rule.
+// asRule gives an element the fields that the JSON has for a rule.
 func (d *deviationJSON) asRule(resp *spexv1.ListDeviationsResponse, name, kind string) {
 	c := triage.RuleCounts(resp.GetRules(), d.Spec, name)
 	d.Rule = &ruleCountsJSON{name, c.GetPassed(), c.GetBroken(), c.GetOverdue(), c.GetWithdrawn(), c.GetUnchecked()}

@@ -142,7 +142,7 @@ func (h *handover) awaitQuiet(ctx context.Context) error {
 			return err
 		}
 	}
-	return cli.AnswerNo("nothing is applied, since a 'spex ingest' of %q does not pause: it reads another file than %s, or is of an earlier release. "+
+	return cli.AnswerNo("nothing is applied, since a 'spex ingest' of %q does not pause: it reads another file than %s. "+
 		"Stop it, run this command again, and start it with this file. No change is lost meanwhile", h.parsed.Name, h.path)
 }
 

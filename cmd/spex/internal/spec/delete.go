@@ -2,7 +2,6 @@ package spec
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -147,9 +146,5 @@ func instancesThatStay(ctx context.Context, c *client.Client, name string) strin
 // countInstancesOf returns how many instances a specification has, and with an error how many at least.
 func countInstancesOf(ctx context.Context, c *client.Client, name string) (uint64, error) {
 	counts, err := c.Count(ctx, client.CountFilter{Spec: name, Limit: 1})
-	if !errors.Is(err, client.ErrFeatureLevel) {
-		return counts.GetInstances(), err
-	}
-	found, err := c.DeleteMatching(ctx, client.DeleteFilter{Spec: name, Where: "true", DryRun: true})
-	return found.Matched, err
+	return counts.GetInstances(), err
 }

@@ -68,7 +68,7 @@ type specAppliedJSON struct {
 	Changed         bool                  `json:"changed"`    // this call created that version, or restored it
 	ModelMode       string                `json:"model_mode"` // the mode of its model
 	CatalogIndex    uint64                `json:"catalog_index"`
-	FirstModel      string                `json:"first_model"`      // `specification` or `learned`; `unspecified` from an old server
+	FirstModel      string                `json:"first_model"`      // `specification` or `learned`
 	Restored        bool                  `json:"restored"`         // an earlier, identical version is in use again, with its model
 	PreviousVersion uint64                `json:"previous_version"` // the version that new instances got before, or 0
 	Added           []view.TransitionJSON `json:"added"`            // transitions that the previous version lacked, up to 100; the loops of lines with `in` are only counted
@@ -157,7 +157,7 @@ type specInfoJSON struct {
 	Transitions uint32          `json:"transitions"` // the number of transitions
 	AppliedAt   view.JSONTime   `json:"applied_at"`  // the time of the newest version
 	Model       *view.ModelJSON `json:"model"`       // its model
-	FirstModel  string          `json:"first_model"` // `specification` or `learned`; `unspecified` from an old server
+	FirstModel  string          `json:"first_model"` // `specification` or `learned`
 }
 
 // specDeletedJSON is the answer of spec delete.

@@ -12,7 +12,6 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/migration"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -65,7 +64,6 @@ An instance stays with its version for one of these reasons:
   busy           one of its steps is held or not checked yet: try again
   finished       it has finished, has no open deadline and no action that keeps its state, and
                  the new version neither continues from there nor has another retention
-  feature_level  it has finished, and another retention needs feature level 9
   not_selected   --where is false for it
   unevaluated    --where has no value for it
   deleted        it belongs to a deleted specification of the same name
@@ -143,8 +141,6 @@ func (s stayedJSON) unwanted() bool {
 
 func (s stayedJSON) why(version uint64) string {
 	switch {
-	case s.Reason == migration.FeatureLevel:
-		return fmt.Sprintf("finished: a new retention needs feature level %d, see 'spex cluster upgrade'", feature.MigrateFinished)
 	case s.Reason == migration.NotSelected:
 		return "--where is false"
 	case s.Reason == migration.Unevaluated:

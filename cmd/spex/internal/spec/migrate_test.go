@@ -55,7 +55,6 @@ func TestDryRunAndMigrate(t *testing.T) {
 		{"apply - --dry-run --namespace overdue -o json", `"overdue": 2`, cli.ExitNo},
 		{"apply - --limit 2", "is for --dry-run", cli.ExitUsage},
 		{"migrate order --namespace finished", "moved 6 instances to version 2", cli.ExitOK},
-		{"migrate order --namespace feature_level", "needs feature level 9", cli.ExitNo},
 		{"migrate order --namespace not_selected --where false", "--where is false", cli.ExitOK},
 		{"apply - --dry-run --namespace allowed", "cannot tell whether 4 instances would be pruned", cli.ExitOK},
 		{"migrate order --namespace busy", "try again", cli.ExitNo},

@@ -188,7 +188,7 @@ func (t trialJSON) drawGaps(w io.Writer, limit uint64) {
 	note(t.Learned && t.ModelMode == "sealed", "the model is learned: steps were judged with the transitions that it would take over")
 	note(t.Learned && t.ModelMode != "sealed", "the model would not be sealed: steps were judged by their actions and rules, not by their states")
 	note(t.Undecided > 0, "cannot tell whether %s would change", cli.Plural(t.Undecided, "step"))
-	note(t.ExpiryUnknown > 0, "cannot tell whether %s would be pruned: a node runs an older release, or a history is too long", cli.Plural(t.ExpiryUnknown, "instance"))
+	note(t.ExpiryUnknown > 0, "cannot tell whether %s would be pruned: a history is too long", cli.Plural(t.ExpiryUnknown, "instance"))
 	note(t.Stranded > 0, "the file lacks the state of %s, which 'spex spec migrate' would leave behind", cli.Plural(t.Stranded, "instance"))
 	note(t.Truncated, "there are too many reasons to list all, and their counts may be too low")
 }

@@ -9,14 +9,11 @@ import (
 )
 
 // ClusterClock returns a clock that agrees with the cluster's. A command takes it in place of App.Now where a wrong clock of this
-// machine could make a gate pass, or delete something. A server of an earlier release tells no time: then it is App.Now.
+// machine could make a gate pass, or delete something.
 func ClusterClock(ctx context.Context, a *cli.App, c *client.Client) (now func() time.Time, err error) {
 	v, err := c.Version(ctx)
 	if err != nil {
 		return nil, err
-	}
-	if v.GetTime() == nil {
-		return a.Now, nil
 	}
 	asked := a.Now()
 	return func() time.Time { return v.GetTime().AsTime().Add(a.Now().Sub(asked)) }, nil

@@ -3,7 +3,6 @@ package view
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -11,35 +10,21 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/lts/explain"
-	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/verdict/conformance"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// ListDeviations reads the list of deviations. A server of an earlier release has none, so it is made here then, by the server's function.
+// ListDeviations reads the list of deviations.
 func ListDeviations(ctx context.Context, a *cli.App, c *client.Client, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
 	req = proto.CloneOf(req)
 	req.Namespace, req.OnlyList = a.Namespace(), true
 	if err := api.CheckDeviations(req); err != nil {
 		return nil, cli.Usagef("%v", api.ErrorOf(err).Message)
 	}
-	resp, err := awaitReports(ctx, c, req)
-	refused := errors.Is(err, client.ErrInvalidArgument)
-	cannotSearch := refused || err == nil && resp.GetFacets() == nil
-	if cannotSearch && (triage.Searches(req) || req.GetOrder() > spexv1.DeviationOrder_DEVIATION_ORDER_WORST) {
-		return nil, errors.New("the server is of an earlier release: upgrade it, or leave out --search, --owner, --unassigned and --sort")
-	}
-	if refused || err == nil && resp.GetSummary() == nil {
-		return listEarlier(ctx, c, req, a.Now())
-	}
-	triage.CompleteRows(triage.AllBlindSpots(resp))
-	return resp, err
+	return awaitReports(ctx, c, req)
 }
 
 // duePatience bounds how long a list waits for the reports of deadlines that have passed, and duePause is its first pause.
@@ -115,62 +100,4 @@ func (g Gates) List(ctx context.Context, a *cli.App, c *client.Client, req *spex
 		failsAnyway := g.Deviation && uint64(resp.GetSummary().GetFailing()) > inDoubt
 		return g.waits(resp) && !failsAnyway
 	})
-}
-
-// listEarlier makes the list of what a server of an earlier release has.
-func listEarlier(ctx context.Context, c *client.Client, req *spexv1.ListDeviationsRequest, now time.Time) (*spexv1.ListDeviationsResponse, error) {
-	resp, err := c.Deviations(ctx, req.GetSpec(), api.MaxDeviations)
-	if err != nil {
-		return nil, err
-	}
-	allowByName(ctx, c, resp.GetDeviations())
-	f := triage.ListInput{Steps: resp.GetDeviations(), Overflow: resp.GetOverflow(), Rules: resp.GetRules(), Specs: map[string]triage.Spec{}}
-	f.TakeEarlier(resp.GetRules())
-	if resp.GetTruncated() && !resp.GetOnlyOverflow() {
-		f.BlindSpots = append(f.BlindSpots, &spexv1.BlindSpot{Kind: triage.Truncated})
-	}
-	specs, err := c.ListSpecifications(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, s := range specs.GetSpecifications() {
-		if req.GetSpec() != "" && req.GetSpec() != s.GetName() {
-			f.Others = append(f.Others, s.GetName())
-			continue
-		}
-		def, version, err := c.GetSpecification(ctx, s.GetName(), 0)
-		if err != nil {
-			return nil, err
-		}
-		f.Specs[s.GetName()] = triage.Spec{Versions: []*triage.Version{{Number: version, Definition: def, Applied: s.GetAppliedAt().AsTime()}}}
-	}
-	triage.List(resp, req, f, now)
-	return resp, nil
-}
-
-// allowByName supplies a fact that the oldest servers leave open for a model with gaps: whether the
-// specification has exactly this transition. No other server calls a deviation with this reason unclear.
-func allowByName(ctx context.Context, c *client.Client, deviations []*spexv1.DeviationInfo) {
-	ctx, cancel := context.WithTimeout(ctx, SpecLookup)
-	defer cancel()
-	type specVersion struct {
-		spec    string
-		version uint64
-	}
-	known := map[specVersion][]*typesv1.Transition{}
-	for _, d := range deviations {
-		if d.Conformance != client.ConformanceUnclear || d.Reason != model.ReasonBaselineNotEquivalent || d.Grade != string(explain.CoverageGap) {
-			continue
-		}
-		v := specVersion{spec: d.Spec, version: d.SpecVersion}
-		if _, asked := known[v]; !asked {
-			s, _, _ := c.GetSpecification(ctx, v.spec, v.version) // without it the deviation stays unclear
-			known[v] = s.GetTransitions()
-		}
-		if slices.ContainsFunc(known[v], func(t *typesv1.Transition) bool {
-			return TransitionToJSON(t) == TransitionToJSON(d.Transition)
-		}) {
-			d.Allowed, d.Conformance = true, conformance.Of(conformance.Facts{Verdict: d.Verdict, Reason: d.Reason, Grade: d.Grade, Specified: true})
-		}
-	}
 }

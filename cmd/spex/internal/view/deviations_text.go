@@ -61,11 +61,7 @@ func showLast(d *spexv1.DeviationInfo) string {
 
 // DeviationNotes returns why a deviation is listed, and who had it. Some may be empty.
 func DeviationNotes(d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse) []string {
-	var notes []string
-	if d.GetRuleTitle() == "" { // a server of an earlier release sends none
-		notes = append(notes, ruleDescription(d, resp))
-	}
-	notes = append(notes, d.GetExplanation())
+	notes := []string{d.GetExplanation()}
 	if d.GetRunViolation().GetWhileLearning() {
 		notes = append(notes, "the model was learning, and has learned the step")
 	}
@@ -94,16 +90,6 @@ func DeviationNotes(d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse
 		notes = append(notes, fmt.Sprintf("%s See %s.", loss.GetText(), loss.GetId()))
 	}
 	return notes
-}
-
-// ruleDescription returns what the rule of a deviation means, in the words of the version that last had the deviation, or "".
-func ruleDescription(d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse) string {
-	for _, r := range resp.GetRules() {
-		if r.GetSpec() == d.GetSpec() && r.GetSpecVersion() == d.GetSpecVersion() && r.GetRule().GetName() == d.GetRule() {
-			return strings.Join(strings.Fields(r.GetRule().GetDescription()), " ")
-		}
-	}
-	return ""
 }
 
 // ShowTriage says who decided what about a deviation, or returns "".

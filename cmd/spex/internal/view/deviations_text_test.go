@@ -8,7 +8,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -51,8 +50,7 @@ func TestDeviationsFitATerminal(t *testing.T) {
 
 func TestDeviationsShowTheJointJudgement(t *testing.T) {
 	joint := &typesv1.JointJudgement{Joint: true, Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, Explanation: "not with a, b.", With: []*typesv1.Transition{{From: "s"}}}
-	d := &spexv1.DeviationInfo{Joint: joint, State: "open"}
-	protocol.FillConformance(d)
+	d := &spexv1.DeviationInfo{Joint: joint, State: "open", Conformance: "forbidden", Explanation: joint.Explanation}
 	var b strings.Builder
 	DrawDeviations(&b, cli.Painter{}, &spexv1.ListDeviationsResponse{List: []*spexv1.DeviationInfo{d}}, ListStyle{ShowSpec: true})
 	if !strings.Contains(b.String(), "not with a, b.") {
@@ -60,20 +58,5 @@ func TestDeviationsShowTheJointJudgement(t *testing.T) {
 	}
 	if j := JointToJSON(joint); len(j.With) != 1 || j.Verdict != "deviation_not_equivalent" {
 		t.Errorf("%+v", j)
-	}
-}
-
-func TestABrokenRuleIsShownWithItsDescription(t *testing.T) {
-	rule := func(version uint64, name, description string) *spexv1.RuleInfo {
-		return &spexv1.RuleInfo{Spec: "order", SpecVersion: version, Rule: &typesv1.Rule{Name: name, Description: description}}
-	}
-	resp := &spexv1.ListDeviationsResponse{
-		List:  []*spexv1.DeviationInfo{{State: "open", Spec: "order", SpecVersion: 2, Rule: "covered", Explanation: "7 <= 5 is false."}},
-		Rules: []*spexv1.RuleInfo{rule(1, "covered", "Older words."), rule(2, "another", "Another rule."), rule(2, "covered", "Refunds stay\nwithin payments.\n")},
-	}
-	var b strings.Builder
-	DrawDeviations(&b, cli.Painter{}, resp, ListStyle{ShowSpec: true})
-	if !strings.Contains(b.String(), "\n    Refunds stay within payments.\n    7 <= 5 is false.\n") {
-		t.Error(b.String())
 	}
 }

@@ -3,7 +3,6 @@ package view
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,9 +43,6 @@ func awaitSources(ctx context.Context, a *cli.App, c Finder, spec, prefix string
 	var began *timestamppb.Timestamp
 	for waited := time.Duration(0); ; waited += sourcePause {
 		resp, err := c.FindDeviations(ctx, req)
-		if errors.Is(err, client.ErrFeatureLevel) || errors.Is(err, client.ErrInvalidArgument) { // an earlier release has no outboxes
-			return nil
-		}
 		if err != nil {
 			return err
 		}

@@ -13,7 +13,7 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// drawDoubts draws a list whose blind spots lack their titles, as those of an earlier release do. One is of a later release.
+// drawDoubts draws a list of blind spots. One is of a later release.
 func drawDoubts(width int, style ListStyle) string {
 	at := timestamppb.New(time.Date(2026, 3, 2, 9, 30, 15, 0, time.UTC))
 	refund := &client.PossibleDeviation{Title: `rule "covered" is broken`, Reason: "refused", Why: "It is lost.", Remedy: "Send it."}

@@ -15,11 +15,11 @@ func TestDeviationReader(t *testing.T) {
 	read := NewDeviationReader()
 	var got []string
 	for _, r := range []*spexv1.Report{
-		{Seq: 1, Kind: typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION, RunViolation: &typesv1.RunViolation{Explanation: "it was paid before"}},
+		{Seq: 1, Kind: typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION, RunViolation: &typesv1.RunViolation{}, Conformance: "forbidden", Explanation: "it was paid before"},
 		// The same step, once it is judged.
-		{Seq: 1, Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Judgement: &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT}},
+		{Seq: 1, Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Conformance: "forbidden", Judgement: &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT}},
 		// New, and allowed.
-		{Seq: 2, Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Allowed: true, Judgement: &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT}},
+		{Seq: 2, Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Conformance: "new", Allowed: true, Judgement: &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT}},
 		{Seq: 3, Kind: typesv1.ReportKind_REPORT_KIND_TIMEOUT, State: "paid"},
 		{Seq: 4, Kind: client.ReportDeviation, Conformance: "forbidden", Origin: &typesv1.Origin{Seq: 1, Deviates: true}},
 		{Seq: 5, Kind: client.ReportRunViolation, Conformance: "forbidden", AlsoDeviation: true},
@@ -28,7 +28,7 @@ func TestDeviationReader(t *testing.T) {
 		if r.State == "" {
 			r.Transition = &typesv1.Transition{From: "paid", Action: "pay", To: "paid"}
 		}
-		if d, ok := read(client.Report{Report: ofOlderServer(r)}); ok {
+		if d, ok := read(client.Report{Report: r}); ok {
 			got = append(got, d.Instance+" "+d.What+": "+d.Why)
 		}
 	}

@@ -37,7 +37,7 @@ type stepOf struct {
 func newShown() *shown { return &shown{models: modelChanges{}, steps: map[stepOf]bool{}} }
 
 // seen reports whether the watch has already shown what an event is about, and remembers the event if
-// not. Older servers report a forbidden step as a run violation and as a deviation, without
+// not. Stored reports may have a forbidden step as a run violation and as a deviation, without
 // also_deviation.
 func (s *shown) seen(e WatchJSON) bool {
 	if e.Judgement == nil && e.RunViolation == nil && !e.withdrawsStep() {
