@@ -228,7 +228,7 @@ func (l *life) restore() {
 	}
 	before, dir := l.holdings(compared...), backup.Dir(l.t.TempDir())
 	ended := l.list(l.deviations(0), audited.namespace).GetMarkedBlindSpots()
-	manifest, err := backup.Create(l.t.Context(), l.forBackups(), dir, func() time.Time { return l.now }, func(int) {})
+	manifest, err := backup.CreateWith(l.t.Context(), l.forBackups(), dir, backup.CreateOptions{Now: func() time.Time { return l.now }, Progress: func(int) {}})
 	l.must(err)
 	l.wait()
 	opts := backup.RestoreOptions{Tokens: true, Progress: func(int) {}}
