@@ -111,6 +111,7 @@ type version struct {
 	onShard    []*statev1.VersionedTransition
 	onPending  []*statev1.VersionedTransition
 	accepted   []*statev1.VersionedTransition
+	cleared    []*statev1.VersionedTransition
 	table      [sha256.Size]byte
 	deviations map[model.Transition]*statev1.DeviationRecord
 	overflow   *statev1.OverflowRecord
@@ -257,7 +258,7 @@ func (b *shardReader) read(rec *statev1.Record) error {
 		}
 		b.newest = v.shard == nil || v.shard.GetModelVersion() < kind.Spec.GetModelVersion()
 		if b.newest {
-			v.shard, v.onShard, v.onPending, v.accepted = kind.Spec, nil, nil, nil
+			v.shard, v.onShard, v.onPending, v.accepted, v.cleared = kind.Spec, nil, nil, nil, nil
 		} else {
 			v.shard.FrontierTable = kind.Spec.GetFrontierTable()
 		}
@@ -274,6 +275,8 @@ func (b *shardReader) read(rec *statev1.Record) error {
 				b.current.onPending = append(b.current.onPending, t)
 			case kind.Model.GetSet() == statev1.ModelRecord_SET_ACCEPTED:
 				b.current.accepted = append(b.current.accepted, t)
+			case kind.Model.GetSet() == statev1.ModelRecord_SET_CLEARED:
+				b.current.cleared = append(b.current.cleared, t)
 			}
 		}
 	case *statev1.Record_Deviation:

@@ -41,6 +41,7 @@ func (v *version) forShard(mine func(*statev1.Key) bool) []*statev1.Record {
 	if v.shard.GetModelVersion() == spec.ModelVersion { // else the shard gets them from the catalog
 		list = append(list, modelRecords(statev1.ModelRecord_SET_ACCEPTED, v.accepted)...)
 	}
+	list = append(list, modelRecords(statev1.ModelRecord_SET_CLEARED, v.cleared)...)
 	if len(pending) > 0 {
 		spec.PendingVersion = 1
 		first := make([]*statev1.VersionedTransition, len(pending))

@@ -182,9 +182,7 @@ func TestOpensReleasedData(t *testing.T) {
 			}
 			if before.Level >= claimsLevel {
 				wantClaims(t, s.HTTPAddr())
-				if !restored { // a restore forgets which deviations an expired acceptance has cleared, and then counts one too few
-					wantCleared(t, s.HTTPAddr())
-				}
+				wantCleared(t, s.HTTPAddr())
 			}
 		})
 	}
