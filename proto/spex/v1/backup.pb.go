@@ -186,7 +186,7 @@ func (x *RecordBackupRequest) GetBytes() uint64 {
 
 type RecordBackupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// False if the cluster knows a later backup, or if some of its nodes run an older release.
+	// False if the cluster knows a later backup.
 	Recorded      bool `protobuf:"varint,1,opt,name=recorded,proto3" json:"recorded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -210,8 +210,7 @@ type StateCount struct {
 	OffModel uint64 `protobuf:"varint,6,opt,name=off_model,json=offModel,proto3" json:"off_model,omitempty"`
 	// How many of them are overdue now, by a timeout or by a rule.
 	Overdue uint64 `protobuf:"varint,7,opt,name=overdue,proto3" json:"overdue,omitempty"`
-	// How many of them are off_model or overdue, have taken a forbidden step, or have broken a rule or
-	// missed its deadline. A node of an earlier release counts only the larger of off_model and overdue.
+	// How many of them are off_model or overdue, have taken a forbidden step, or have broken a rule or missed its deadline.
 	Deviating     uint64 `protobuf:"varint,950,opt,name=deviating,proto3" json:"deviating,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -27,7 +27,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// DiagnosisService leads from a deviation to its cause, and to the instances that need repair. It needs feature level 10.
+// DiagnosisService leads from a deviation to its cause, and to the instances that need repair.
 type DiagnosisServiceClient interface {
 	// Diagnose counts the instances of a deviation, and says what they have in common.
 	Diagnose(ctx context.Context, in *DiagnoseRequest, opts ...grpc.CallOption) (*DiagnoseResponse, error)
@@ -68,7 +68,7 @@ func (c *diagnosisServiceClient) ListAffected(ctx context.Context, in *ListAffec
 // All implementations must embed UnimplementedDiagnosisServiceServer
 // for forward compatibility.
 //
-// DiagnosisService leads from a deviation to its cause, and to the instances that need repair. It needs feature level 10.
+// DiagnosisService leads from a deviation to its cause, and to the instances that need repair.
 type DiagnosisServiceServer interface {
 	// Diagnose counts the instances of a deviation, and says what they have in common.
 	Diagnose(context.Context, *DiagnoseRequest) (*DiagnoseResponse, error)

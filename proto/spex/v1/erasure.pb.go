@@ -34,8 +34,8 @@ type EraseInstancesRequest struct {
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Up to 200 identifiers, also of instances that were deleted or pruned.
 	Ids []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
-	// As in ListInstancesRequest. It selects among the instances that exist. Those that were deleted or pruned have no metadata to
-	// select by, so the last page removes the values of metadata and data that any of them has left. It needs feature level 9.
+	// As in ListInstancesRequest. It selects among the instances that exist. Those that were deleted or pruned have no metadata to select by,
+	// so the last page removes the values of metadata and data that any of them has left.
 	Where string `protobuf:"bytes,3,opt,name=where,proto3" json:"where,omitempty"`
 	// Count what matches, and erase nothing.
 	DryRun        bool   `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -126,8 +126,7 @@ type EraseInstancesResponse struct {
 	// As in ListInstancesResponse.
 	Unevaluated      uint64 `protobuf:"varint,6,opt,name=unevaluated,proto3" json:"unevaluated,omitempty"`
 	UnevaluatedError string `protobuf:"bytes,7,opt,name=unevaluated_error,json=unevaluatedError,proto3" json:"unevaluated_error,omitempty"`
-	// The erasure also removes the values that deleted and pruned instances have left. Set on the last page of an erasure by where,
-	// except by a server of an earlier release and below feature level 9: these values then stay.
+	// The erasure also removes the values that deleted and pruned instances have left. Set on the last page of an erasure by where.
 	ErasesEnded   bool `protobuf:"varint,8,opt,name=erases_ended,json=erasesEnded,proto3" json:"erases_ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -185,7 +185,7 @@ type TrySpecificationResponse struct {
 	Failures []*ShardFailure `protobuf:"bytes,12,rep,name=failures,proto3" json:"failures,omitempty"`
 	// The instances that are past the prune_timeout of the document: a migration would have them pruned at once.
 	ExpiredInstances uint64 `protobuf:"varint,13,opt,name=expired_instances,json=expiredInstances,proto3" json:"expired_instances,omitempty"`
-	// The instances for which that is known. It is not known on nodes of earlier releases, and for histories that took too long.
+	// The instances for which that is known. It is not known for histories that took too long.
 	ExpiryExamined uint64 `protobuf:"varint,14,opt,name=expiry_examined,json=expiryExamined,proto3" json:"expiry_examined,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -477,10 +477,10 @@ type MigrateInstancesRequest struct {
 	// If not 0, the call is refused unless this is the newest version. Set it for all pages after the first.
 	SpecVersion uint64 `protobuf:"varint,3,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	PageToken   string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// As in ListInstancesRequest; empty means all. It needs feature level 9.
+	// As in ListInstancesRequest; empty means all.
 	Where string `protobuf:"bytes,5,opt,name=where,proto3" json:"where,omitempty"`
 	// In place of where: up to 200 versions whose instances move. A finished instance moves only with its next step, unless a changed rule
-	// needs its earlier steps, or its deadlines could change. The response does not count current. It needs feature level 12.
+	// needs its earlier steps, or its deadlines could change. The response does not count current.
 	SupersededVersions []uint64 `protobuf:"varint,6,rep,packed,name=superseded_versions,json=supersededVersions,proto3" json:"superseded_versions,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -687,10 +687,9 @@ func (x *MigrateInstancesResponse) GetPruneBlocked() uint64 {
 // StayedInstances counts instances that kept their version for the same reason.
 type StayedInstances struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "finished": the state is terminal, and both versions prune alike. "no_state": the new version lacks the state. "busy": a step is
-	// held or awaits its verdict, or the instance was replaced meanwhile. "deleted": it belongs to a deleted specification of the same
-	// name. "feature_level": it has finished, and could get another retention only from feature level 9 on. "not_selected": where is
-	// false. "unevaluated": where has no value. "deferred": it moves with its next step; there are no examples.
+	// "finished": the state is terminal, and both versions prune alike. "no_state": the new version lacks the state. "busy": a step is held
+	// or awaits its verdict, or the instance was replaced meanwhile. "deleted": it belongs to a deleted specification of the same name.
+	// "not_selected": where is false. "unevaluated": where has no value. "deferred": it moves with its next step; there are no examples.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// For "no_state". Beyond 100 groups, the other states are counted together without a name.
 	State     string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`

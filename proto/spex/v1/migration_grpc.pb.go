@@ -27,7 +27,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// MigrationService helps to change a specification that has instances. It needs feature level 7.
+// MigrationService helps to change a specification that has instances.
 type MigrationServiceClient interface {
 	// TrySpecification judges stored histories by a document, and changes nothing.
 	TrySpecification(ctx context.Context, in *TrySpecificationRequest, opts ...grpc.CallOption) (*TrySpecificationResponse, error)
@@ -68,7 +68,7 @@ func (c *migrationServiceClient) MigrateInstances(ctx context.Context, in *Migra
 // All implementations must embed UnimplementedMigrationServiceServer
 // for forward compatibility.
 //
-// MigrationService helps to change a specification that has instances. It needs feature level 7.
+// MigrationService helps to change a specification that has instances.
 type MigrationServiceServer interface {
 	// TrySpecification judges stored histories by a document, and changes nothing.
 	TrySpecification(context.Context, *TrySpecificationRequest) (*TrySpecificationResponse, error)
@@ -176,7 +176,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// RolloutService lets a workflow change during a deployment. It needs feature level 11.
+// RolloutService lets a workflow change during a deployment.
 type RolloutServiceClient interface {
 	// ChangeRollout begins, finishes or aborts a rollout, in which old and new code may handle all instances. Call MigrateInstances
 	// next, with the version and the expression of the response. The call may be repeated.
@@ -205,7 +205,7 @@ func (c *rolloutServiceClient) ChangeRollout(ctx context.Context, in *ChangeRoll
 // All implementations must embed UnimplementedRolloutServiceServer
 // for forward compatibility.
 //
-// RolloutService lets a workflow change during a deployment. It needs feature level 11.
+// RolloutService lets a workflow change during a deployment.
 type RolloutServiceServer interface {
 	// ChangeRollout begins, finishes or aborts a rollout, in which old and new code may handle all instances. Call MigrateInstances
 	// next, with the version and the expression of the response. The call may be repeated.

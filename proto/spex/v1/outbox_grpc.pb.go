@@ -26,7 +26,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// OutboxService is for the relay of an outbox. It needs feature level 12.
+// OutboxService is for the relay of an outbox.
 type OutboxServiceClient interface {
 	// MarkLostCommits marks the instances whose steps a database has lost, among those that the caller
 	// may write. It is idempotent.
@@ -55,7 +55,7 @@ func (c *outboxServiceClient) MarkLostCommits(ctx context.Context, in *MarkLostC
 // All implementations must embed UnimplementedOutboxServiceServer
 // for forward compatibility.
 //
-// OutboxService is for the relay of an outbox. It needs feature level 12.
+// OutboxService is for the relay of an outbox.
 type OutboxServiceServer interface {
 	// MarkLostCommits marks the instances whose steps a database has lost, among those that the caller
 	// may write. It is idempotent.

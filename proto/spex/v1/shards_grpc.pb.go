@@ -31,8 +31,8 @@ const (
 type ShardServiceClient interface {
 	// GetShards returns the shards with their slots, and the splits that are still to come.
 	GetShards(ctx context.Context, in *GetShardsRequest, opts ...grpc.CallOption) (*GetShardsResponse, error)
-	// SetShards sets how many shards the cluster should have. The cluster then splits shards by itself, one at a
-	// time. The call may be repeated. It needs feature level 8.
+	// SetShards sets how many shards the cluster should have. The cluster then splits shards by itself, one at a time. The call may be
+	// repeated.
 	SetShards(ctx context.Context, in *SetShardsRequest, opts ...grpc.CallOption) (*SetShardsResponse, error)
 }
 
@@ -72,8 +72,8 @@ func (c *shardServiceClient) SetShards(ctx context.Context, in *SetShardsRequest
 type ShardServiceServer interface {
 	// GetShards returns the shards with their slots, and the splits that are still to come.
 	GetShards(context.Context, *GetShardsRequest) (*GetShardsResponse, error)
-	// SetShards sets how many shards the cluster should have. The cluster then splits shards by itself, one at a
-	// time. The call may be repeated. It needs feature level 8.
+	// SetShards sets how many shards the cluster should have. The cluster then splits shards by itself, one at a time. The call may be
+	// repeated.
 	SetShards(context.Context, *SetShardsRequest) (*SetShardsResponse, error)
 	mustEmbedUnimplementedShardServiceServer()
 }

@@ -47,18 +47,18 @@ type SetWatermarkRequest struct {
 	Run uint64 `protobuf:"varint,9,opt,name=run,proto3" json:"run,omitempty"`
 	// What the source leaves out although it works, in up to 1,024 bytes. The list of deviations shows it.
 	Unread string `protobuf:"bytes,10,opt,name=unread,proto3" json:"unread,omitempty"`
-	// The records of this run that no shard has counted. From feature level 10 on, it replaces skipped. Leave out the counts of a
-	// reason and an input while none of them has changed.
+	// The records of this run that no shard has counted. It replaces skipped. Leave out the counts of a reason and an input while none of
+	// them has changed.
 	Records *SourceRecords `protobuf:"bytes,11,opt,name=records,proto3" json:"records,omitempty"`
 	// Besides specs, the source may have steps for any specification of the namespace, also for one that is applied while the source is
-	// stopped. It has no effect below feature level 11, or for a caller whose role covers only some specifications.
+	// stopped. It has no effect for a caller whose role covers only some specifications.
 	AllSpecs bool `protobuf:"varint,12,opt,name=all_specs,json=allSpecs,proto3" json:"all_specs,omitempty"`
-	// Set by the relay that reads an outbox at present. It has no effect below feature level 12.
+	// Set by the relay that reads an outbox at present.
 	Progress *v1.OutboxProgress `protobuf:"bytes,13,opt,name=progress,proto3" json:"progress,omitempty"`
-	// Nothing is changed, and the response is that of the same request without this field. Servers before v0.8.0 ignore it over gRPC.
+	// Nothing is changed, and the response is that of the same request without this field.
 	DryRun bool `protobuf:"varint,14,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Set by a relay whose outbox may have steps for any specification. Notifications and alerts wait for a stopped relay only in the
-	// specifications that some run has named here. Without this field, or below feature level 13, they wait in all.
+	// specifications that some run has named here. Without this field, they wait in all.
 	Delivered     *DeliveredSpecs `protobuf:"bytes,15,opt,name=delivered,proto3" json:"delivered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -400,7 +400,7 @@ type SetWatermarkResponse struct {
 	// Whether the source had a watermark before, and until when it had read, if it had ever caught up.
 	Known        bool                   `protobuf:"varint,2,opt,name=known,proto3" json:"known,omitempty"`
 	EarlierUntil *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=earlier_until,json=earlierUntil,proto3" json:"earlier_until,omitempty"`
-	// The time of the cluster. The fields from here on are for an outbox, from feature level 12 on.
+	// The time of the cluster. The fields from here on are for an outbox.
 	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
 	// When a relay of the source has last told its progress, before this request.
 	ProgressTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=progress_time,json=progressTime,proto3" json:"progress_time,omitempty"`

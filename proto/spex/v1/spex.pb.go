@@ -699,9 +699,9 @@ type InitInstanceRequest struct {
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
 	// A node that has not applied this index of the catalog catches up first; see ApplySpecificationResponse.
 	MinCatalogIndex uint64 `protobuf:"varint,9,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
-	// For a replay: deadlines pass by the event times of the steps, and only transition_timeout also by the clock. It needs feature level 7.
-	// The instance returns to the cluster's clock at its first step with a position. After a quiet_until, it also returns at a step whose
-	// event_time is absent or at most a minute old. A step with quiet_until, expected_seq or event_clock never switches the clock.
+	// For a replay: deadlines pass by the event times of the steps, and only transition_timeout also by the clock. The instance returns to
+	// the cluster's clock at its first step with a position. After a quiet_until, it also returns at a step whose event_time is absent or at
+	// most a minute old. A step with quiet_until, expected_seq or event_clock never switches the clock.
 	EventClock bool `protobuf:"varint,500,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	// See TransitionRequest.
 	DoubtMillis uint32 `protobuf:"varint,501,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
@@ -941,8 +941,8 @@ type TransitionRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Id        string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// May be empty, from feature level 7 on: then Spex takes the action that leads to to_state, of several the first by name.
-	// If none does, the step is forbidden. If the instance is in to_state already, there is no step.
+	// May be empty: then Spex takes the action that leads to to_state, of several the first by name. If none does, the step is forbidden. If
+	// the instance is in to_state already, there is no step.
 	Action string `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
 	// May be empty: then the specification determines the state.
 	ToState string `protobuf:"bytes,4,opt,name=to_state,json=toState,proto3" json:"to_state,omitempty"`
@@ -961,16 +961,16 @@ type TransitionRequest struct {
 	// the cause_timeout of the specification has passed. __initialisation__ stands for the request that begins the instance, whatever its
 	// id. Up to 16; not together with expected_seq.
 	After []string `protobuf:"bytes,180,rep,name=after,proto3" json:"after,omitempty"`
-	// The values that rules read: up to 16 fields and 1 KiB. It needs feature level 7, and servers below level 5 ignore it.
-	// Here and in meta, the key __dropped__ lists the fields that the sender has left out, with commas, or is * for every absent field.
+	// The values that rules read: up to 16 fields and 1 KiB. Here and in meta, the key __dropped__ lists the fields that the sender has left
+	// out, with commas, or is * for every absent field.
 	Data map[string]string `protobuf:"bytes,500,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// For an instance with event_clock: no further step happened until this time, so the deadlines before it have passed.
 	QuietUntil *timestamppb.Timestamp `protobuf:"bytes,501,opt,name=quiet_until,json=quietUntil,proto3" json:"quiet_until,omitempty"`
 	// The step may have happened up to this many milliseconds after event_time. A node sets it if the request seems old by spex-sent-at,
-	// since the sender's clock may be behind. Below feature level 10 it has no effect.
+	// since the sender's clock may be behind.
 	DoubtMillis uint32 `protobuf:"varint,502,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
-	// The state that the step came from. If the instance is in another, Spex first stores a forbidden step __missed__ to
-	// from_state, and the response has the judgement of that one. This field and all below need feature level 7.
+	// The state that the step came from. If the instance is in another, Spex first stores a forbidden step __missed__ to from_state, and the
+	// response has the judgement of that one.
 	FromState string `protobuf:"bytes,600,opt,name=from_state,json=fromState,proto3" json:"from_state,omitempty"`
 	// A request whose position is not after the last one that the instance has of this source does nothing. Every request that is not
 	// refused moves the position, also one that is held or is no step. So send the requests of an instance in order: in one
@@ -979,21 +979,20 @@ type TransitionRequest struct {
 	Position *v1.Position `protobuf:"bytes,601,opt,name=position,proto3" json:"position,omitempty"`
 	// The specification of the instance; one of another specification is refused. adopt, begins, snapshot and resync need it.
 	Spec string `protobuf:"bytes,602,opt,name=spec,proto3" json:"spec,omitempty"`
-	// Adopt the instance if it is unknown: in from_state, and then the step is judged. From feature level 9, Spex also finds the state
-	// before the step by itself where it can, and judges the step: it is the state in which the instance was pruned, or follows from
-	// the action and to_state. Otherwise the instance is adopted in to_state; else where the action leads, and if that is not one state,
-	// the request is skipped. An adopted instance has deadlines. The totals of its rules are unchecked; from level 9, only those
-	// that earlier steps may have changed.
-	// A state that neither the specification nor its model has is forbidden, unless the model is learned and not sealed yet.
+	// Adopt the instance if it is unknown: in from_state, and then the step is judged. Spex also finds the state before the step by itself
+	// where it can, and judges the step: it is the state in which the instance was pruned, or follows from the action and to_state. Otherwise
+	// the instance is adopted in to_state; else where the action leads, and if that is not one state, the request is skipped. An adopted
+	// instance has deadlines. The totals of its rules that earlier steps may have changed are unchecked. A state that neither the
+	// specification nor its model has is forbidden, unless the model is learned and not sealed yet.
 	Adopt bool `protobuf:"varint,603,opt,name=adopt,proto3" json:"adopt,omitempty"`
 	// Skip the request if the instance is unknown, instead of refusing it. To hold it, put __initialisation__ into after.
 	SkipUnknown bool `protobuf:"varint,604,opt,name=skip_unknown,json=skipUnknown,proto3" json:"skip_unknown,omitempty"`
-	// The instance begins, in to_state or else the initial state. This is judged as an initialisation. An action that the initial state allows
-	// is taken as the first step. From feature level 9, so is an action that the specification allows only in other states, and that step is
-	// forbidden, unless it leads to the initial state and to_state says so. Any other action is ignored, as is that one below level 9, or
-	// with to_state if the model is learned. For a known instance, the request is that step, or else a step to that state.
-	// From feature level 13, if several such requests have a position, the one that happened first begins the instance.
-	// At most one of begins, snapshot, resync and forget may be set. They ignore adopt, skip_unknown, from_state and after.
+	// The instance begins, in to_state or else the initial state. This is judged as an initialisation. An action that the initial state
+	// allows is taken as the first step. So is an action that the specification allows only in other states, and that step is forbidden,
+	// unless it leads to the initial state and to_state says so. Any other action is ignored, as is that one with to_state if the model is
+	// learned. For a known instance, the request is that step, or else a step to that state. If several such requests have a position, the
+	// one that happened first begins the instance. At most one of begins, snapshot, resync and forget may be set. They ignore adopt,
+	// skip_unknown, from_state and after.
 	Begins bool `protobuf:"varint,605,opt,name=begins,proto3" json:"begins,omitempty"`
 	// The instance exists, in to_state: adopt it if it is unknown, and otherwise change nothing. action and data are ignored.
 	Snapshot bool `protobuf:"varint,606,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
@@ -1008,18 +1007,18 @@ type TransitionRequest struct {
 	Meta            map[string]string `protobuf:"bytes,610,rep,name=meta,proto3" json:"meta,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	EventClock      bool              `protobuf:"varint,611,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	MinCatalogIndex uint64            `protobuf:"varint,612,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
-	// For spex ingest. It needs feature level 9.
+	// For spex ingest.
 	Reading *v1.Reading `protobuf:"bytes,613,opt,name=reading,proto3" json:"reading,omitempty"`
 	// The steps that the instance has had. With snapshot or resync, it holds after their effect. Without action and to_state, the request
-	// needs skip_unknown, and is no step. On any other step it must have more and no steps: it then says that the totals of its actions
-	// are not known yet. This field and the next two need position, and feature level 9.
+	// needs skip_unknown, and is no step. On any other step it must have more and no steps: it then says that the totals of its actions are
+	// not known yet. This field and the next two need position.
 	Past *v1.Past `protobuf:"bytes,620,opt,name=past,proto3" json:"past,omitempty"`
 	// The step stands for a row, and counts once.
 	Once *v1.Once `protobuf:"bytes,621,opt,name=once,proto3" json:"once,omitempty"`
 	// Up to 100 identifiers of related instances, which the instance adds to its own. Like past, they may come without a step.
 	Links []string `protobuf:"bytes,622,rep,name=links,proto3" json:"links,omitempty"`
 	// The program that took the step. If it is unset, the headers Spex-Service, Spex-Release and Spex-Replica count. A retry may differ in
-	// this field and the next two. Below feature level 10 they are not kept, and a server of an earlier release refuses them.
+	// this field and the next two.
 	Sender *v1.Sender `protobuf:"bytes,1000,opt,name=sender,proto3" json:"sender,omitempty"`
 	// The trace of the step, such as the 32 hexadecimal digits of W3C Trace Context. Spex keeps the first 128 bytes. If it is empty in a
 	// request with a single step, the header traceparent counts.
@@ -1027,10 +1026,9 @@ type TransitionRequest struct {
 	Transaction *v1.Transaction `protobuf:"bytes,1002,opt,name=transaction,proto3" json:"transaction,omitempty"`
 	// The version that the step gave the row of its instance. Steps with different versions happened in the order of these, whatever their
 	// times say. Unlike a position, it never makes a step a repetition: versions may arrive in any order, skip numbers, or be equal. It needs
-	// event_time, and excludes position. Below feature level 11, this field and the next have no effect, and earlier releases refuse them.
+	// event_time, and excludes position.
 	Version *uint64 `protobuf:"varint,1100,opt,name=version,proto3,oneof" json:"version,omitempty"`
-	// Tells apart the processes of one sender; Spex keeps the first 128 bytes. If it is empty, the header Spex-Process counts, which
-	// earlier releases ignore.
+	// Tells apart the processes of one sender; Spex keeps the first 128 bytes. If it is empty, the header Spex-Process counts.
 	Process       string `protobuf:"bytes,1101,opt,name=process,proto3" json:"process,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1870,10 +1868,9 @@ type TransitionBatchRequest struct {
 	// Up to 1,000. A step with `begins` and `spec` begins its instance. A bad step gets an error as its result, and so do the later steps
 	// of its instance. Over HTTP, the message of such an error begins with the index of the step.
 	Transitions []*TransitionRequest `protobuf:"bytes,1,rep,name=transitions,proto3" json:"transitions,omitempty"`
-	// The result of a step whose conformance is "ok" gets no response, only its request id. Servers of earlier releases refuse this field
-	// and the next.
+	// The result of a step whose conformance is "ok" gets no response, only its request id.
 	Brief bool `protobuf:"varint,1100,opt,name=brief,proto3" json:"brief,omitempty"`
-	// Up to 64 counts of steps that will never be sent. They need feature level 10.
+	// Up to 64 counts of steps that will never be sent.
 	Dropped       []*DroppedSteps `protobuf:"bytes,1101,rep,name=dropped,proto3" json:"dropped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2017,7 +2014,6 @@ type MissingStep struct {
 	// Only in responses, with "dropped": the step was in a record that ingest has skipped.
 	Skipped bool `protobuf:"varint,6,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// Only in requests: the version of the step, and whether its data has a negative number, so that the step may have lowered a sum.
-	// Over HTTP, servers before v0.7.0 refuse both.
 	Version       *uint64 `protobuf:"varint,7,opt,name=version,proto3,oneof" json:"version,omitempty"`
 	HasNegative   bool    `protobuf:"varint,8,opt,name=has_negative,json=hasNegative,proto3" json:"has_negative,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2965,7 +2961,7 @@ type Instance struct {
 	MissingSteps []*MissingStep `protobuf:"bytes,1101,rep,name=missing_steps,json=missingSteps,proto3" json:"missing_steps,omitempty"`
 	// Up to 16, in the order in which the instance got them.
 	PossibleDeviations []*v1.PossibleDeviation `protobuf:"bytes,1300,rep,name=possible_deviations,json=possibleDeviations,proto3" json:"possible_deviations,omitempty"`
-	// Whether the instance was checked. Unset from a server before v0.7.0.
+	// Whether the instance was checked.
 	NotChecked *NotChecked `protobuf:"bytes,1301,opt,name=not_checked,json=notChecked,proto3" json:"not_checked,omitempty"`
 	// The steps that the databases of outboxes have lost. The expression "lost_commit" selects such instances.
 	LostCommits   []*v1.LostCommit `protobuf:"bytes,1302,rep,name=lost_commits,json=lostCommits,proto3" json:"lost_commits,omitempty"`
@@ -5075,7 +5071,7 @@ type ListSpecificationsRequest struct {
 	Contains string             `protobuf:"bytes,212,opt,name=contains,proto3" json:"contains,omitempty"`
 	Order    SpecificationOrder `protobuf:"varint,213,opt,name=order,proto3,enum=spex.v1.SpecificationOrder" json:"order,omitempty"`
 	// Leave out `deviating`, `deviations` and each `model.deviations`, for which the node would ask all shards. It cannot be combined with
-	// the order by deviations. A server of an earlier release ignores it.
+	// the order by deviations.
 	WithoutDeviations bool `protobuf:"varint,1500,opt,name=without_deviations,json=withoutDeviations,proto3" json:"without_deviations,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -5164,7 +5160,7 @@ type SpecificationInfo struct {
 	// The name of the caller who applied the newest version; empty if the cluster no longer
 	// has a record of it.
 	AppliedBy string `protobuf:"bytes,210,opt,name=applied_by,json=appliedBy,proto3" json:"applied_by,omitempty"`
-	// What the line `model` of the newest version says; unspecified from a server of an earlier release.
+	// What the line `model` of the newest version says.
 	FirstModel    v1.FirstModel `protobuf:"varint,950,opt,name=first_model,json=firstModel,proto3,enum=spex.types.v1.FirstModel" json:"first_model,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7090,7 +7086,7 @@ type Checked struct {
 	// Between nodes only: what a shard has withdrawn from steps and instances, and what another shard has counted.
 	WithdrawnSteps     uint64 `protobuf:"varint,1001,opt,name=withdrawn_steps,json=withdrawnSteps,proto3" json:"withdrawn_steps,omitempty"`
 	WithdrawnInstances uint64 `protobuf:"varint,1002,opt,name=withdrawn_instances,json=withdrawnInstances,proto3" json:"withdrawn_instances,omitempty"`
-	// How many of the steps are beginnings. Absent if a server of an earlier release has counted steps.
+	// How many of the steps are beginnings.
 	Beginnings    *uint64 `protobuf:"varint,1100,opt,name=beginnings,proto3,oneof" json:"beginnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7265,8 +7261,7 @@ type BlindSpot struct {
 	Possible *v1.PossibleDeviation `protobuf:"bytes,1300,opt,name=possible,proto3" json:"possible,omitempty"`
 	// Between nodes only: when steps of unknown instances were lost, as pairs of a minute since 1970 and a count.
 	UnmarkedCourse []int64 `protobuf:"varint,1310,rep,packed,name=unmarked_course,json=unmarkedCourse,proto3" json:"unmarked_course,omitempty"`
-	// The fields from here on make a row of a list. A server of an earlier release leaves them unset. title says in a few words what
-	// was not checked, without a count.
+	// The fields from here on make a row of a list. title says in a few words what was not checked, without a count.
 	Title string `protobuf:"bytes,1400,opt,name=title,proto3" json:"title,omitempty"`
 	// Which of five things there is to do: "wait", "send", "report", "specification" or "accept". advice says how, in one sentence.
 	Task   string `protobuf:"bytes,1401,opt,name=task,proto3" json:"task,omitempty"`
@@ -7519,8 +7514,8 @@ func (x *BlindSpot) GetCourse() []int64 {
 	return nil
 }
 
-// Account says what became of the records and requests that one reporter has sent for a specification, from feature level 10 on.
-// A record with several steps counts once for each. judged, ignored and unchecked add up to received.
+// Account says what became of the records and requests that one reporter has sent for a specification. A record with several steps counts
+// once for each. judged, ignored and unchecked add up to received.
 type Account struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty for requests that may belong to any specification.
@@ -9695,9 +9690,8 @@ type ListDeviationsResponse struct {
 	// The deviations of all kinds, in the order of the request.
 	List []*DeviationInfo `protobuf:"bytes,900,rep,name=list,proto3" json:"list,omitempty"`
 	// The limit of the request, or the size of a response, has cut the list.
-	ListTruncated bool `protobuf:"varint,901,opt,name=list_truncated,json=listTruncated,proto3" json:"list_truncated,omitempty"`
-	// Unset by a server of an earlier release, which has no list.
-	Summary *DeviationSummary `protobuf:"bytes,902,opt,name=summary,proto3" json:"summary,omitempty"`
+	ListTruncated bool              `protobuf:"varint,901,opt,name=list_truncated,json=listTruncated,proto3" json:"list_truncated,omitempty"`
+	Summary       *DeviationSummary `protobuf:"bytes,902,opt,name=summary,proto3" json:"summary,omitempty"`
 	// By specification.
 	Checked []*Checked `protobuf:"bytes,903,rep,name=checked,proto3" json:"checked,omitempty"`
 	// What was not checked, and is open or back.
@@ -9707,8 +9701,7 @@ type ListDeviationsResponse struct {
 	// What was not checked, and is known or fixed. It fails no gate.
 	MarkedBlindSpots []*BlindSpot `protobuf:"bytes,1000,rep,name=marked_blind_spots,json=markedBlindSpots,proto3" json:"marked_blind_spots,omitempty"`
 	// By specification and reporter. They cover all time.
-	Accounts []*Account `protobuf:"bytes,1001,rep,name=accounts,proto3" json:"accounts,omitempty"`
-	// Unset by a server of an earlier release, which ignores search, owner and unassigned.
+	Accounts      []*Account       `protobuf:"bytes,1001,rep,name=accounts,proto3" json:"accounts,omitempty"`
 	Facets        *DeviationFacets `protobuf:"bytes,1100,opt,name=facets,proto3" json:"facets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10661,7 +10654,7 @@ type GetStatusResponse struct {
 	Shards        []*ShardStatus `protobuf:"bytes,6,rep,name=shards,proto3" json:"shards,omitempty"`
 	FeatureLevel  uint32         `protobuf:"varint,7,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	ReplicasAsked uint32         `protobuf:"varint,8,opt,name=replicas_asked,json=replicasAsked,proto3" json:"replicas_asked,omitempty"`
-	// The cluster's clock, as the node that answered knows it. Absent from an earlier release.
+	// The cluster's clock, as the node that answered knows it.
 	Time *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=time,proto3" json:"time,omitempty"`
 	// Whether an operator has paused the placement of replicas.
 	PlacementPaused bool `protobuf:"varint,120,opt,name=placement_paused,json=placementPaused,proto3" json:"placement_paused,omitempty"`
@@ -10992,7 +10985,7 @@ type GetVersionResponse struct {
 	Version      string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
 	FeatureLevel uint32                 `protobuf:"varint,2,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	GoVersion    string                 `protobuf:"bytes,3,opt,name=go_version,json=goVersion,proto3" json:"go_version,omitempty"`
-	// The cluster of the node; empty until the node has joined one, and from earlier releases.
+	// The cluster of the node; empty until the node has joined one.
 	ClusterId string `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// A restore into the cluster is complete: it takes the place of another cluster.
 	Restored bool `protobuf:"varint,5,opt,name=restored,proto3" json:"restored,omitempty"`
@@ -11001,7 +10994,7 @@ type GetVersionResponse struct {
 	// The time of the restored backup, and that of the last `spex recover` of a shard, in Unix nanoseconds. Each is 0 if there was none.
 	RestoredTo int64 `protobuf:"varint,7,opt,name=restored_to,json=restoredTo,proto3" json:"restored_to,omitempty"`
 	Recovered  int64 `protobuf:"varint,8,opt,name=recovered,proto3" json:"recovered,omitempty"`
-	// The cluster's clock, as in the status, which not every caller may read. Absent from an earlier release.
+	// The cluster's clock, as in the status, which not every caller may read.
 	Time          *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=time,proto3" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11116,10 +11109,9 @@ type ClusterSettings struct {
 	SpecVersions uint64 `protobuf:"varint,113,opt,name=spec_versions,json=specVersions,proto3" json:"spec_versions,omitempty"`
 	// Whether the cluster splits shards by itself when it has too few for its nodes.
 	AutoSplit bool `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3" json:"auto_split,omitempty"`
-	// The address of a trace, with {trace_id} in place of its id. Empty for no links. It needs feature level 10.
+	// The address of a trace, with {trace_id} in place of its id. Empty for no links.
 	TraceUrl string `protobuf:"bytes,1000,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
-	// How long notifications, alerts and gates wait for a late step that withdraws a finding: 1 second to 5 minutes. A change needs
-	// feature level 11.
+	// How long notifications, alerts and gates wait for a late step that withdraws a finding: 1 second to 5 minutes.
 	SettleTime    *durationpb.Duration `protobuf:"bytes,1100,opt,name=settle_time,json=settleTime,proto3" json:"settle_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

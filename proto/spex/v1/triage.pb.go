@@ -35,7 +35,6 @@ type MarkDeviationsRequest struct {
 	// Only for "known": the deviation is open again from this time on.
 	Until *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=until,proto3" json:"until,omitempty"`
 	// Only for "fixed": the release that has the fix. Steps of releases that were first seen before it do not bring the deviation back.
-	// This field and the next need feature level 10.
 	Release string `protobuf:"bytes,7,opt,name=release,proto3" json:"release,omitempty"`
 	// Only set the owner, or remove it if owner is empty. The request has no state, and the deviations keep theirs.
 	Assign bool `protobuf:"varint,8,opt,name=assign,proto3" json:"assign,omitempty"`

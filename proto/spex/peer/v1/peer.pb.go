@@ -624,7 +624,7 @@ type ProbeRequest struct {
 	SampleAll uint32 `protobuf:"varint,10,opt,name=sample_all,json=sampleAll,proto3" json:"sample_all,omitempty"`
 	// The action of the offending steps.
 	Action string `protobuf:"bytes,11,opt,name=action,proto3" json:"action,omitempty"`
-	// Return only without_specs. An earlier release returns nothing.
+	// Return only without_specs.
 	Namespaces bool `protobuf:"varint,12,opt,name=namespaces,proto3" json:"namespaces,omitempty"`
 	// Return only deviating_steps, of the specification or else of the namespace. It needs the feature level QuickCounts.
 	DeviatingSteps bool `protobuf:"varint,30,opt,name=deviating_steps,json=deviatingSteps,proto3" json:"deviating_steps,omitempty"`
@@ -1327,7 +1327,7 @@ func (x *ReadModelsResponse) GetTallies() []*v11.Tally {
 type StepBatch struct {
 	state protoimpl.MessageState  `protogen:"open.v1"`
 	Steps []*v1.TransitionRequest `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
-	// The leader proposes its deferred steps at once. A batch without steps has no effect on an earlier release, which defers none.
+	// The leader proposes its deferred steps at once.
 	Flush         bool `protobuf:"varint,2,opt,name=flush,proto3" json:"flush,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1479,7 +1479,7 @@ type ForwardResponse struct {
 	// If the request has slots: the splits in which the shard has given some of them away, the oldest first. The response
 	// covers exactly the rest.
 	Splits []*v11.Split `protobuf:"bytes,800,rep,name=splits,proto3" json:"splits,omitempty"`
-	// The shard has made use of may_outline. One of an earlier release never does.
+	// The shard has made use of may_outline.
 	Outlined bool `protobuf:"varint,1110,opt,name=outlined,proto3" json:"outlined,omitempty"`
 	// Types that are valid to be assigned to Response:
 	//
@@ -2542,7 +2542,7 @@ type StatusResponse struct {
 	CopyRoomBytes *uint64 `protobuf:"varint,810,opt,name=copy_room_bytes,json=copyRoomBytes,proto3,oneof" json:"copy_room_bytes,omitempty"`
 	// On the leader of the catalog: what the next split waits for, if anything.
 	SplitWait string `protobuf:"bytes,811,opt,name=split_wait,json=splitWait,proto3" json:"split_wait,omitempty"`
-	// How many files the process may have open; 0 from an earlier release.
+	// How many files the process may have open.
 	OpenFiles uint64 `protobuf:"varint,812,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
 	Version   string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The node's clock when it answered, unix nanoseconds.

@@ -559,8 +559,8 @@ const (
 	UncheckedReason_UNCHECKED_REASON_OVERFLOW UncheckedReason = 3
 	// The rule reads the last step with an action, and there was none.
 	UncheckedReason_UNCHECKED_REASON_NO_STEP UncheckedReason = 4
-	// Earlier steps are not in the totals: one had no key, or the instance was adopted, resynchronised, mocked or migrated. From
-	// feature level 12 on, text has the cause, as the reason of a PossibleDeviation does.
+	// Earlier steps are not in the totals: one had no key, or the instance was adopted, resynchronised, mocked or migrated. text has the
+	// cause, as the reason of a PossibleDeviation does.
 	UncheckedReason_UNCHECKED_REASON_NO_TOTALS UncheckedReason = 5
 	// The instance has reached the limit on keys or totals.
 	UncheckedReason_UNCHECKED_REASON_LIMIT UncheckedReason = 6
@@ -1693,7 +1693,7 @@ type Specification struct {
 	ArrivalOrder bool `protobuf:"varint,701,opt,name=arrival_order,json=arrivalOrder,proto3" json:"arrival_order,omitempty"`
 	// Set by the server for a version that allows both ways of a rollout. It is ignored in requests.
 	Rollout *Rollout `protobuf:"bytes,705,opt,name=rollout,proto3" json:"rollout,omitempty"`
-	// Programs take the event time of a step while they hold its row, so even close times prove an order. From feature level 12 on.
+	// Programs take the event time of a step while they hold its row, so even close times prove an order.
 	ExactTimes    bool `protobuf:"varint,1300,opt,name=exact_times,json=exactTimes,proto3" json:"exact_times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1955,8 +1955,7 @@ func (x *Rollout) GetSuspended() []string {
 	return nil
 }
 
-// Stay allows actions that keep the state. Unlike other loops, they neither keep a state from
-// being final nor restart its time. It needs feature level 9.
+// Stay allows actions that keep the state. Unlike other loops, they neither keep a state from being final nor restart its time.
 type Stay struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Actions []string               `protobuf:"bytes,1,rep,name=actions,proto3" json:"actions,omitempty"`
@@ -2134,10 +2133,10 @@ type Rule struct {
 	Per []string `protobuf:"bytes,7,rep,name=per,proto3" json:"per,omitempty"`
 	// The expressions in postfix order. The server sets it, and ignores what a client sends.
 	Program []*Instruction `protobuf:"bytes,8,rep,name=program,proto3" json:"program,omitempty"`
-	// A condition. A step for which it is false is not checked by require, and opens no deadline. It needs feature level 9.
+	// A condition. A step for which it is false is not checked by require, and opens no deadline.
 	When string `protobuf:"bytes,9,opt,name=when,proto3" json:"when,omitempty"`
 	// Fields that the steps with one of actions need not have. when and require are checked for each value that earlier steps have given
-	// these fields, with the totals of that value. It needs feature level 11.
+	// these fields, with the totals of that value.
 	ForEvery      []string `protobuf:"bytes,10,rep,name=for_every,json=forEvery,proto3" json:"for_every,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2256,7 +2255,7 @@ type Instruction struct {
 	Field  string   `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
 	// The value of "const", the list of "in", or the digits that a rounding keeps, written as in the data of a step.
 	Literals []string `protobuf:"bytes,5,rep,name=literals,proto3" json:"literals,omitempty"`
-	// For a "sum" without a field: the program of what each step adds. It needs feature level 11.
+	// For a "sum" without a field: the program of what each step adds.
 	Term          []*TermInstruction `protobuf:"bytes,6,rep,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2440,8 +2439,7 @@ type Finding struct {
 	// With withdrawn: a late step has taken its place, and the steps after it were judged again. Then kind may also be DEVIATION, for
 	// the verdict of the step.
 	Revised bool `protobuf:"varint,700,opt,name=revised,proto3" json:"revised,omitempty"`
-	// For RULE_OVERDUE and TIMEOUT, from feature level 10 on: from when the time counts, and whether it ran out after a gap in the
-	// source may have begun.
+	// For RULE_OVERDUE and TIMEOUT: from when the time counts, and whether it ran out after a gap in the source may have begun.
 	CountsFrom CountsFrom `protobuf:"varint,710,opt,name=counts_from,json=countsFrom,proto3,enum=spex.types.v1.CountsFrom" json:"counts_from,omitempty"`
 	InGap      bool       `protobuf:"varint,711,opt,name=in_gap,json=inGap,proto3" json:"in_gap,omitempty"`
 	// For RULE_BROKEN by a rule with for_every: up to 20 of the keys that fail, and how many more do. values belongs to the first.
@@ -2454,9 +2452,8 @@ type Finding struct {
 	CauseAndCure string `protobuf:"bytes,723,opt,name=cause_and_cure,json=causeAndCure,proto3" json:"cause_and_cure,omitempty"`
 	// With revised: no step was late, but the step was part of a purge; see Reading.deletion.
 	Purged bool `protobuf:"varint,724,opt,name=purged,proto3" json:"purged,omitempty"`
-	// For RULE_UNCHECKED, from feature level 13 on: where the list of deviations has this, if not under the rule. "adoption", "unseen" and
-	// "restored" are the kinds of those entries, "possible" stands for a possible deviation, and "earlier" for an earlier finding that
-	// has named the same cause.
+	// For RULE_UNCHECKED: where the list of deviations has this, if not under the rule. "adoption", "unseen" and "restored" are the kinds of
+	// those entries, "possible" stands for a possible deviation, and "earlier" for an earlier finding that has named the same cause.
 	ListedAs      string `protobuf:"bytes,725,opt,name=listed_as,json=listedAs,proto3" json:"listed_as,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2674,8 +2671,8 @@ func (x *Finding) GetListedAs() string {
 	return ""
 }
 
-// PossibleDeviation is a fault that an instance has if its steps are read by version and time, and that another history which fits
-// the evidence avoids. From feature level 12 on.
+// PossibleDeviation is a fault that an instance has if its steps are read by version and time, and that another history which fits the
+// evidence avoids.
 type PossibleDeviation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// DEVIATION, RULE_BROKEN, RULE_OVERDUE or TIMEOUT. UNSPECIFIED stands for those that had no room for a name.
@@ -2699,8 +2696,8 @@ type PossibleDeviation struct {
 	// The fault at the newest of those steps, in the sentence that a proved deviation has. Empty if that is not known. At a step of
 	// a history, and in a report, it is about that step.
 	Explanation string `protobuf:"bytes,10,opt,name=explanation,proto3" json:"explanation,omitempty"`
-	// Stored only, from feature level 13 on: what some of those steps would have as findings if the fault were proved, sorted by step.
-	// Each has its spec_version. No response has them.
+	// Stored only: what some of those steps would have as findings if the fault were proved, sorted by step. Each has its spec_version. No
+	// response has them.
 	Findings      []*Finding `protobuf:"bytes,11,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2947,11 +2944,11 @@ type RuleCounts struct {
 	// What a late step has taken back from passed and unchecked, and what another shard or version has counted.
 	PassedWithdrawn    uint64 `protobuf:"varint,8,opt,name=passed_withdrawn,json=passedWithdrawn,proto3" json:"passed_withdrawn,omitempty"`
 	UncheckedWithdrawn uint64 `protobuf:"varint,9,opt,name=unchecked_withdrawn,json=uncheckedWithdrawn,proto3" json:"unchecked_withdrawn,omitempty"`
-	// For a rule that limits a sum, from feature level 10 on: whether amounts have had the sign with which they can reach the limit,
-	// and whether amounts have had the other sign.
+	// For a rule that limits a sum: whether amounts have had the sign with which they can reach the limit, and whether amounts have had the
+	// other sign.
 	TowardLimit   bool `protobuf:"varint,30,opt,name=toward_limit,json=towardLimit,proto3" json:"toward_limit,omitempty"`
 	AwayFromLimit bool `protobuf:"varint,31,opt,name=away_from_limit,json=awayFromLimit,proto3" json:"away_from_limit,omitempty"`
-	// How many unchecked findings had listed_as, and how many of these were withdrawn. From feature level 13 on.
+	// How many unchecked findings had listed_as, and how many of these were withdrawn.
 	ListedElsewhere          uint64 `protobuf:"varint,32,opt,name=listed_elsewhere,json=listedElsewhere,proto3" json:"listed_elsewhere,omitempty"`
 	ListedElsewhereWithdrawn uint64 `protobuf:"varint,33,opt,name=listed_elsewhere_withdrawn,json=listedElsewhereWithdrawn,proto3" json:"listed_elsewhere_withdrawn,omitempty"`
 	unknownFields            protoimpl.UnknownFields
@@ -3181,8 +3178,8 @@ type Judgement struct {
 	// The request ids that the step follows from and that had not arrived when its time
 	// to wait expired.
 	MissingCauses []string `protobuf:"bytes,182,rep,name=missing_causes,json=missingCauses,proto3" json:"missing_causes,omitempty"`
-	// What the specification allows in the state from which the step came, up to 20 actions.
-	// Empty for VERDICT_OK, and for judgements of earlier releases.
+	// What the specification allows in the state from which the step came, up to 20 actions. Empty for VERDICT_OK, and for judgements that
+	// were stored without it.
 	AllowedActions []string `protobuf:"bytes,210,rep,name=allowed_actions,json=allowedActions,proto3" json:"allowed_actions,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -3656,23 +3653,22 @@ type Reading struct {
 	// it in earlier_state and judges the step; else in to_state; and without both it skips the step. A known instance ignores these two.
 	Existed      bool   `protobuf:"varint,10,opt,name=existed,proto3" json:"existed,omitempty"`
 	EarlierState string `protobuf:"bytes,11,opt,name=earlier_state,json=earlierState,proto3" json:"earlier_state,omitempty"`
-	// Not 0 if the record is a committed change: a checksum of the identity of its database. The changes of one database are in the order
-	// of their commits, and those with the same commit time are one moment. From feature level 10 on.
+	// Not 0 if the record is a committed change: a checksum of the identity of its database. The changes of one database are in the order of
+	// their commits, and those with the same commit time are one moment.
 	Database uint32 `protobuf:"fixed32,12,opt,name=database,proto3" json:"database,omitempty"`
 	// With database: the time of the commit in Unix nanoseconds. 0 means the event time.
 	CommitTime int64 `protobuf:"varint,13,opt,name=commit_time,json=commitTime,proto3" json:"commit_time,omitempty"`
-	// With snapshot or resync: when the row was last changed, in Unix nanoseconds. Its deadlines count from then. This field and the
-	// next two begin at feature level 10.
+	// With snapshot or resync: when the row was last changed, in Unix nanoseconds. Its deadlines count from then.
 	RowTime int64 `protobuf:"varint,14,opt,name=row_time,json=rowTime,proto3" json:"row_time,omitempty"`
 	// row_time is when the row was created, so it counts only for a row that cannot have left the initial state.
 	RowTimeIsCreation bool `protobuf:"varint,15,opt,name=row_time_is_creation,json=rowTimeIsCreation,proto3" json:"row_time_is_creation,omitempty"`
 	// For an update whose old row is unknown: the time of its commit. It replaces an event time that the instance has had before.
 	FallbackTime int64 `protobuf:"varint,16,opt,name=fallback_time,json=fallbackTime,proto3" json:"fallback_time,omitempty"`
-	// The record could not be mapped, and the request has what was readable of one of its steps; action and to_state may both be empty.
-	// It stores no step and moves no position. It marks the instance as lacking that step, unless the position was read. Its effect is
-	// EFFECT_SKIPPED. It needs feature level 12.
+	// The record could not be mapped, and the request has what was readable of one of its steps; action and to_state may both be empty. It
+	// stores no step and moves no position. It marks the instance as lacking that step, unless the position was read. Its effect is
+	// EFFECT_SKIPPED.
 	Skipped bool `protobuf:"varint,17,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	// For the row of an outbox: a checksum of the name of its source, and not 0. This field and the next three need feature level 12.
+	// For the row of an outbox: a checksum of the name of its source, and not 0.
 	Outbox uint32 `protobuf:"fixed32,18,opt,name=outbox,proto3" json:"outbox,omitempty"`
 	// The round that the relay has written into the table after it read the row. Rounds grow, and are at most the cluster's time in
 	// Unix milliseconds. A table that has a round has the commits of its rows.
@@ -3682,12 +3678,12 @@ type Reading struct {
 	// the late steps of another outbox no place, it gets SEQUENCE_MISMATCH: its row waits.
 	OthersStored int64 `protobuf:"varint,21,opt,name=others_stored,json=othersStored,proto3" json:"others_stored,omitempty"`
 	// The request stands only for deleted rows. With forget, and if the instance has finished, such steps at the end of its history were a
-	// purge: Spex withdraws their findings of the last six hours. This field and the next need feature level 12.
+	// purge: Spex withdraws their findings of the last six hours.
 	Deletion bool `protobuf:"varint,22,opt,name=deletion,proto3" json:"deletion,omitempty"`
 	// With forget: up to 256 states in which the instance has finished. Without any, those are its terminal states.
 	FinishedIn []string `protobuf:"bytes,23,rep,name=finished_in,json=finishedIn,proto3" json:"finished_in,omitempty"`
-	// With begins: the source has the whole history of the instance, and each of its records claims the beginning. The earliest has it.
-	// The others are ordinary steps, so from_state, after and any action count. This field and the next need feature level 13.
+	// With begins: the source has the whole history of the instance, and each of its records claims the beginning. The earliest has it. The
+	// others are ordinary steps, so from_state, after and any action count.
 	WholeHistory bool `protobuf:"varint,24,opt,name=whole_history,json=wholeHistory,proto3" json:"whole_history,omitempty"`
 	// The mapping reads several topics, partitions or files. So a step of an unknown instance also waits for its own mapping's watermark.
 	SeveralStreams bool `protobuf:"varint,25,opt,name=several_streams,json=severalStreams,proto3" json:"several_streams,omitempty"`
@@ -3988,7 +3984,6 @@ type Past struct {
 	// Another part follows. Until the last one has come, or a whole new past, the totals of the actions are unknown.
 	More bool `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`
 	// In the last part: an action whose conditions are checked once, with the whole past and the present state. It is no step.
-	// From feature level 10 on.
 	FinalAction   string `protobuf:"bytes,6,opt,name=final_action,json=finalAction,proto3" json:"final_action,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
