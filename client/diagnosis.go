@@ -8,16 +8,6 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Diagnoser leads from a deviation to its cause and its instances. A *Client is one, and so is the Manager of local.Open.
-type Diagnoser interface {
-	// Diagnose says what the instances of a deviation have in common.
-	Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error)
-	// ListAffected returns a page of the instances of a deviation.
-	ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest) (*spexv1.ListAffectedResponse, error)
-}
-
-var _, _ Diagnoser = (*Client)(nil), (*inProcess)(nil)
-
 // Diagnose says what the instances of a deviation have in common. The client sets the namespace.
 func (c *Client) Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error) {
 	req = proto.CloneOf(req)

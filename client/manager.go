@@ -57,6 +57,10 @@ type Manager interface {
 	ApplySpecification(ctx context.Context, spec *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error)
 	// GetSpecification reads a specification and its version; 0 asks for the newest.
 	GetSpecification(ctx context.Context, name string, version uint64) (*typesv1.Specification, uint64, error)
+	// MigrateInstances moves all instances that can move; see Client.MigrateInstances.
+	MigrateInstances(ctx context.Context, name string) (*spexv1.MigrateInstancesResponse, error)
+	// MigrateMatching moves those that an expression selects; see Client.MigrateMatching.
+	MigrateMatching(ctx context.Context, name, where string) (*spexv1.MigrateInstancesResponse, error)
 	// Models lists the models of the newest versions of all specifications, by name.
 	Models(ctx context.Context) ([]*spexv1.ModelInfo, error)
 	// GetModel reads a model, its transitions sorted; version 0 asks for the newest.
@@ -89,6 +93,15 @@ type Manager interface {
 	ModelHistory(ctx context.Context, spec string, specVersion uint64, limit int) (*spexv1.ListModelHistoryResponse, error)
 	// ExportModels writes every model to a .spex file in a directory; see Client.ExportModels.
 	ExportModels(ctx context.Context, dir string) ([]string, error)
+
+	// FindDeviations reads the deviations that a request selects; see Client.FindDeviations.
+	FindDeviations(ctx context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error)
+	// MarkDeviations sets the state of deviations; see Client.MarkDeviations.
+	MarkDeviations(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error)
+	// Diagnose says what the instances of a deviation have in common.
+	Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error)
+	// ListAffected returns a page of the instances of a deviation.
+	ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest) (*spexv1.ListAffectedResponse, error)
 
 	// Watch yields reports as they are made: about deviations, timeouts, instances that begin or
 	// end, and models that change their mode. It yields each report at least once, and the reports

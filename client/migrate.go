@@ -57,16 +57,6 @@ func (c *Client) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutReq
 	return resp, err
 }
 
-// Migrator moves instances to the newest version of their specification. A *Client is one, and so is the Manager of local.Open.
-type Migrator interface {
-	// MigrateInstances moves all instances that can move; see Client.MigrateInstances.
-	MigrateInstances(ctx context.Context, name string) (*spexv1.MigrateInstancesResponse, error)
-	// MigrateMatching moves those that an expression selects; see Client.MigrateMatching.
-	MigrateMatching(ctx context.Context, name, where string) (*spexv1.MigrateInstancesResponse, error)
-}
-
-var _, _ Migrator = (*Client)(nil), (*inProcess)(nil)
-
 // MigrateInstances moves the running instances of a specification to its newest version, where their state exists. Finished instances
 // move if that version has another retention. It needs the role owner. Programs may send steps meanwhile.
 //

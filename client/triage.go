@@ -8,16 +8,6 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Triager reads the list of deviations, and sets their states. A *Client is one, and so is the Manager of local.Open.
-type Triager interface {
-	// FindDeviations reads the deviations that a request selects; see Client.FindDeviations.
-	FindDeviations(ctx context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error)
-	// MarkDeviations sets the state of deviations; see Client.MarkDeviations.
-	MarkDeviations(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error)
-}
-
-var _, _ Triager = (*Client)(nil), (*inProcess)(nil)
-
 // MarkDeviations sets the state of deviations: of all that the request names, or of none. It is idempotent, and needs the role owner.
 // The client sets the namespace.
 func (c *Client) MarkDeviations(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error) {

@@ -24,7 +24,7 @@ type specStep struct {
 
 // reportDeviations prints the deviations that fail a gate, with their tests, the possible deviations, and the rules that checked
 // nothing. It returns whether one of them fails the run whatever the other tests do.
-func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violated bool, err error) {
+func (c *config) reportDeviations(ctx context.Context, m client.Manager) (violated bool, err error) {
 	resp, err := m.FindDeviations(ctx, &spexv1.ListDeviationsRequest{OnlyList: true, WithEnded: true})
 	if err != nil {
 		return false, err

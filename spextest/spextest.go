@@ -251,7 +251,7 @@ func (c *config) run(m interface{ Run() int }) (code int, err error) {
 	if err := c.decideMerge(); err != nil {
 		return max(code, 1), err
 	}
-	violated, err := c.reportDeviations(ctx, manager.(client.Triager))
+	violated, err := c.reportDeviations(ctx, manager)
 	if err != nil {
 		return code, err
 	}

@@ -77,7 +77,7 @@ func diagnosePlanted(t *testing.T, seed uint64, hasCause func(plantedOrder) bool
 	}
 	list, err := m.Deviations(ctx, "order", 0)
 	must(list, err)
-	resp, err := m.(client.Diagnoser).Diagnose(ctx, &spexv1.DiagnoseRequest{Id: list.GetList()[0].GetId()})
+	resp, err := m.Diagnose(ctx, &spexv1.DiagnoseRequest{Id: list.GetList()[0].GetId()})
 	if err != nil || resp.GetAffected().GetInstances() != 30 {
 		t.Fatalf("%v, %v", resp, err)
 	}

@@ -33,18 +33,17 @@ func TestRetentionReachesFinishedInstances(t *testing.T) {
 			}
 			return n
 		}
-		migrator := m.(client.Migrator)
-		if _, err := migrator.MigrateMatching(ctx, "parcel", "("); !errors.Is(err, client.ErrInvalidArgument) {
+		if _, err := m.MigrateMatching(ctx, "parcel", "("); !errors.Is(err, client.ErrInvalidArgument) {
 			t.Errorf("a wrong expression: %v", err)
 		}
-		if _, err := migrator.MigrateInstances(ctx, "letter"); !errors.Is(err, client.ErrSpecificationNotFound) {
+		if _, err := m.MigrateInstances(ctx, "letter"); !errors.Is(err, client.ErrSpecificationNotFound) {
 			t.Errorf("another specification: %v", err)
 		}
-		got := must(migrator.MigrateMatching(ctx, "parcel", `event_age > duration("100h")`))(t)
+		got := must(m.MigrateMatching(ctx, "parcel", `event_age > duration("100h")`))(t)
 		if got.Moved != parcels-100 || got.Expired != got.Moved || len(got.Stayed) != 1 || got.Stayed[0].Instances != 100 || left() != 100 {
 			t.Errorf("by event time: %v, and %d are left", got, left())
 		}
-		if got := must(migrator.MigrateInstances(ctx, "parcel"))(t); got.Moved != 100 || got.SpecVersion != 2 || left() != 0 {
+		if got := must(m.MigrateInstances(ctx, "parcel"))(t); got.Moved != 100 || got.SpecVersion != 2 || left() != 0 {
 			t.Errorf("all: %v, and %d are left", got, left())
 		}
 	})
@@ -67,7 +66,7 @@ func TestAMigrationByMetadataCountsLikeAnyOther(t *testing.T) {
 		}
 		must(m.ApplyYAML(ctx, "parcel.yaml", []byte(parcel+"history_limit: 50\n")))(t)
 		for _, where := range []string{`meta.to == "a" && id < "3"`, `has(meta.from)`, `has(meta.to) && meta.to == "b"`} {
-			results += fmt.Sprintln(must(m.(client.Migrator).MigrateMatching(ctx, "parcel", fmt.Sprintf(form, where)))(t))
+			results += fmt.Sprintln(must(m.MigrateMatching(ctx, "parcel", fmt.Sprintf(form, where)))(t))
 		}
 		return results
 	}

@@ -193,7 +193,7 @@ func deviate(t *testing.T, m client.Manager, round string, count uint64) map[str
 
 // rowsOf returns the deviations by their kinds.
 func rowsOf(t *testing.T, m client.Manager) map[string]*spexv1.DeviationInfo {
-	resp, err := m.(client.Triager).FindDeviations(t.Context(), &spexv1.ListDeviationsRequest{OnlyList: true})
+	resp, err := m.FindDeviations(t.Context(), &spexv1.ListDeviationsRequest{OnlyList: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -417,7 +417,7 @@ func TestEveryDeviationWithoutACluster(t *testing.T) {
 	begin(t, m, "-1")
 	begin(t, m, "-2")
 	ids := wantAll(t, "at first", deviate(t, m, "-1", 1), triage.Open, 1)
-	if _, err := m.(client.Triager).MarkDeviations(t.Context(), &spexv1.MarkDeviationsRequest{Ids: ids, State: triage.Fixed}); err != nil {
+	if _, err := m.MarkDeviations(t.Context(), &spexv1.MarkDeviationsRequest{Ids: ids, State: triage.Fixed}); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.Close(); err != nil {
