@@ -22,6 +22,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/internal/verdict/sieve"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -117,7 +118,7 @@ func (w *tills) wait(d time.Duration) {
 }
 
 func (w *tills) plan() ([]Move, *statev1.Command) {
-	plan, cmd, _, err := w.s.PlanMigration(w.newest, 1, "")
+	plan, cmd, _, err := w.s.PlanMigration(w.newest, 1, "", &sieve.Migration{})
 	if err != nil {
 		w.Fatal(err)
 	}

@@ -31,6 +31,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/internal/verdict/sieve"
 	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -766,7 +767,7 @@ func (l *life) migrate(w workflow) {
 	l.toCatalog(&statev1.Command{Kind: &statev1.Command_BeginMigration{BeginMigration: newest.Key.Proto()}})
 	for _, g := range l.shards {
 		l.install(g, newest.Key)
-		_, cmd, _, err := g.leader().PlanMigration(newest.Key, l.catalog.FirstVersion(newest.Key), "")
+		_, cmd, _, err := g.leader().PlanMigration(newest.Key, l.catalog.FirstVersion(newest.Key), "", &sieve.Migration{})
 		l.must(g.leader().Err())
 		if err != nil || cmd == nil || l.oneIn(8) {
 			continue

@@ -64,20 +64,11 @@ const (
 // moves the others, and is nil if there are none. next is the value of after for the next page, and is empty at the end.
 //
 // first is the first version since the specification was last deleted (Catalog.FirstVersion). Instances of earlier versions stay.
-func (s *Shard) PlanMigration(to machine.SpecKey, first uint64, after string) (plan []Move, cmd *statev1.Command, next string, err error) {
-	return s.PlanSiftedMigration(to, first, after, nil)
-}
-
-// PlanSiftedMigration is for Spex's own use. It plans one page of a migration as PlanMigration does, but an instance whose metadata fails
-// one of the tests keeps its version, and its record is not decoded.
-func (s *Shard) PlanSiftedMigration(to machine.SpecKey, first uint64, after string, tests []sieve.Test) (plan []Move, cmd *statev1.Command, next string, err error) {
-	return s.PlanSelectedMigration(to, first, after, &sieve.Migration{Tests: tests})
-}
-
-// PlanSelectedMigration is for Spex's own use. It plans one page of a migration as PlanMigration does. The parameter only selects the
-// instances, and receives further results. If it names superseded versions, the migration is lazy: the plan leaves out the finished
-// instances that can move with their next step. The command may then name no instance, and only change which version succeeds which.
-func (s *Shard) PlanSelectedMigration(
+//
+// The parameter only selects the instances, and receives further results. If it names superseded versions, the migration is lazy: the plan
+// leaves out the finished instances that can move with their next step. The command may then name no instance, and only change which
+// version succeeds which.
+func (s *Shard) PlanMigration(
 	to machine.SpecKey, first uint64, after string, only *sieve.Migration,
 ) (plan []Move, cmd *statev1.Command, next string, err error) {
 	c := &statev1.MigrateInstances{Spec: to.Proto()}
@@ -547,7 +538,7 @@ func (m lazyMigrator) migrateIfDue(rec *judge.InstanceRecord) *judge.InstanceRec
 }
 
 // lazyMigrationFilter says which buckets need not be read to plan a lazy migration, because their instances can wait for their next step
-// before they move. It serves one call of Shard.PlanSelectedMigration, which holds the shard's lock whenever it calls a method.
+// before they move. It serves one call of Shard.PlanMigration, which holds the shard's lock whenever it calls a method.
 type lazyMigrationFilter struct {
 	shard *Shard
 	// to is the target of the migration, which is to become the successor of the superseded versions.

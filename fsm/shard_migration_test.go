@@ -57,7 +57,7 @@ func TestMigrationSaysWhoStays(t *testing.T) {
 		t.Errorf("the migration has changed an earlier snapshot: %v", err)
 	}
 	w.want("repeated", outcomes(w.Do(cmd).([]Move)), "[gone1busy late1no_state sold2]")
-	plan, _, _, _ = w.s.PlanMigration(w.newest, 2, "jammed")
+	plan, _, _, _ = w.s.PlanMigration(w.newest, 2, "jammed", &sieve.Migration{})
 	w.want("after a deletion", outcomes(plan), "[late1deleted sold2]")
 }
 
@@ -376,7 +376,7 @@ func (w *tills) supersede(rest string) (ids []string) { return w.supersedeOnly(r
 // supersedeOnly is supersede for some versions. Without any, it is a plain migration.
 func (w *tills) supersedeOnly(rest string, versions ...uint64) (ids []string) {
 	w.apply(rest)
-	plan, cmd, _, err := w.s.PlanSelectedMigration(w.newest, w.c.FirstVersion(w.newest), "", &sieve.Migration{Superseded: versions})
+	plan, cmd, _, err := w.s.PlanMigration(w.newest, w.c.FirstVersion(w.newest), "", &sieve.Migration{Superseded: versions})
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -500,7 +500,7 @@ func TestAStepThatIsHeldAfterTheMigrationIsJudgedByTheHeir(t *testing.T) {
 func TestADeletedVersionGetsNoNewHeir(t *testing.T) {
 	w := newReopeningTills(t)
 	w.apply(tillReopens + auditedTill)
-	_, cmd, _, _ := w.s.PlanSelectedMigration(w.newest, 3, "", &sieve.Migration{Superseded: []uint64{1, 2}})
+	_, cmd, _, _ := w.s.PlanMigration(w.newest, 3, "", &sieve.Migration{Superseded: []uint64{1, 2}})
 	w.Do(cmd)
 	w.dropUnused()
 	w.want("version", w.step("a", "reopen").Spec.Version, "2")

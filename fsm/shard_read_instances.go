@@ -157,7 +157,7 @@ type Only struct {
 	// WithoutSteps makes the search cheaper, since it does not read long histories from the store. The caller must then not ask the found
 	// instances for their steps.
 	WithoutSteps bool
-	// Sieve is a filter on the metadata of instances, for Spex's own use, or nil. An instance that it rules out is recorded in the Sieve
+	// Sieve is a filter on the metadata of instances, or nil. An instance that it rules out is recorded in the Sieve
 	// and not returned, but still counts against the limit on the instances of a page.
 	Sieve *sieve.Sieve
 }

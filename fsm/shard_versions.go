@@ -46,7 +46,7 @@ func (s SpecStatus) Behind(c *catalog.Catalog, m catalog.ModelStatus) bool {
 	return s.Installed && (s.ModelVersion < m.Version || s.ModelVersion == m.Version && s.Accepted < m.Accepted && c.Cluster().FeatureLevel >= feature.Lookup)
 }
 
-// LackedRollout returns an ended rollout that the catalog has for this version and the shard still lacks, or nil. It is for Spex's own use.
+// LackedRollout returns an ended rollout that the catalog has for this version and the shard still lacks, or nil.
 // A shard keeps an ended rollout with the version that ended it, since steps from during the rollout may still arrive. A rollout version,
 // in turn, gets the earlier rollout that its old version ended. If the shard lacks the version, only s.Key need be set.
 func (s SpecStatus) LackedRollout(c *catalog.Catalog) *statev1.EndedRollout {

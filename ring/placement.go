@@ -117,13 +117,6 @@ func checkMembers(members []string) ([]string, error) {
 // Members returns the member ids, sorted.
 func (p Placement) Members() []string { return p.members }
 
-// NumShards returns the number of shards; their ids are 1..NumShards().
-func (p Placement) NumShards() int { return len(p.shards) }
-
-// NumReplicas returns how many members hold each shard: the requested number, or the
-// number of members if that is smaller.
-func (p Placement) NumReplicas() int { return p.replicas }
-
 // Replicas returns the members of a shard, the owner first, and nil for a shard
 // that does not exist.
 func (p Placement) Replicas(shard uint32) []string {
@@ -140,46 +133,4 @@ func (p Placement) Owner(shard uint32) string {
 		return r[0]
 	}
 	return ""
-}
-
-// Load has the number of shards that a member owns, and the number that it holds, owned
-// ones included.
-type Load struct {
-	Member string
-	Owned  int
-	Held   int
-}
-
-// Loads returns the load of every member, in order of member id.
-func (p Placement) Loads() []Load {
-	at := make(map[string]int, len(p.members))
-	loads := make([]Load, len(p.members))
-	for i, id := range p.members {
-		at[id] = i
-		loads[i].Member = id
-	}
-	for _, replicas := range p.shards {
-		for j, id := range replicas {
-			loads[at[id]].Held++
-			if j == 0 {
-				loads[at[id]].Owned++
-			}
-		}
-	}
-	return loads
-}
-
-// Skew returns the difference between the highest and the lowest number of shards that a
-// member owns, and the same difference for the shards that members hold.
-func (p Placement) Skew() (owned, held int) {
-	loads := p.Loads()
-	if len(loads) == 0 {
-		return 0, 0
-	}
-	lo, hi := loads[0], loads[0]
-	for _, l := range loads[1:] {
-		lo.Owned, hi.Owned = min(lo.Owned, l.Owned), max(hi.Owned, l.Owned)
-		lo.Held, hi.Held = min(lo.Held, l.Held), max(hi.Held, l.Held)
-	}
-	return hi.Owned - lo.Owned, hi.Held - lo.Held
 }

@@ -246,29 +246,12 @@ func TestSlotTableIsEven(t *testing.T) {
 	}
 }
 
-func TestSlotTableOf(t *testing.T) {
-	shards := make([]uint32, Slots)
-	if _, err := SlotTableOf(shards); !errors.Is(err, ErrArgument) {
-		t.Errorf("slots without a shard: %v", err)
-	}
-	if _, err := SlotTableOf(shards[1:]); !errors.Is(err, ErrArgument) {
-		t.Errorf("a short table: %v", err)
-	}
-	for i := range shards {
-		shards[i] = uint32(i%5) + 1
-	}
-	table, err := SlotTableOf(shards)
+func TestASlotThatDoesNotExistHasNoShard(t *testing.T) {
+	table, err := NewSlotTable(5)
 	if err != nil {
 		t.Fatal(err)
 	}
-	shards[0] = 9
-	if got := table.Shard(0); got != 1 {
-		t.Errorf("the table shares its caller's slice: shard %d", got)
-	}
-	if got, want := table.ShardOf("default", "order-1"), uint32(SlotOf("default", "order-1")%5)+1; got != want {
-		t.Errorf("ShardOf = %d, want %d", got, want)
-	}
-	if table.Shard(Slots) != 0 || (SlotTable{}).ShardOf("a", "b") != 0 {
+	if table.Shard(Slots) != 0 || (SlotTable{}).Shard(0) != 0 {
 		t.Error("a slot that does not exist has a shard")
 	}
 }

@@ -31,20 +31,6 @@ func NewSlotTable(shards int) (SlotTable, error) {
 	return t, nil
 }
 
-// SlotTableOf returns a table with the given shard for each slot. The slice must have
-// length Slots and shard ids from 1. SlotTableOf copies it.
-func SlotTableOf(shards []uint32) (SlotTable, error) {
-	if len(shards) != Slots {
-		return SlotTable{}, fmt.Errorf("%w: a slot table of %d slots: want %d", ErrArgument, len(shards), Slots)
-	}
-	for slot, shard := range shards {
-		if shard == 0 {
-			return SlotTable{}, fmt.Errorf("%w: slot %d has no shard", ErrArgument, slot)
-		}
-	}
-	return SlotTable{shards: append([]uint32(nil), shards...)}, nil
-}
-
 // Shard returns the shard of a slot, and 0 if the table has no such slot.
 func (t SlotTable) Shard(slot uint16) uint32 {
 	if int(slot) >= len(t.shards) {

@@ -241,10 +241,6 @@ func (c *Catalog) Applied() uint64 { return c.machine.Applied() }
 // Time returns the catalog's clock: the time of the last log entry that it has applied. Applying an entry uses no other clock.
 func (c *Catalog) Time() time.Time { return c.machine.Time() }
 
-// LedTerm returns the newest Raft term whose leader has announced itself in the applied part of the catalog's log. A leader does so with
-// the command Lead when its term begins, and may serve requests once it has applied that command.
-func (c *Catalog) LedTerm() uint64 { return c.machine.LedTerm() }
-
 // Cluster has the identity and the settings of the cluster.
 type Cluster struct {
 	ID, Name string

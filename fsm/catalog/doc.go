@@ -20,6 +20,6 @@
 //   - A slot is one of 16,384 hash values of identifiers. A split gives the upper slots of a parent shard to a new child shard.
 //   - An erasure removes instances and every mention of them, as for a request under data protection law.
 //
-// Some released names are terse: [Placing] is the settings for the placement of replicas, [Layout] the slots of each shard, [Cluster] the
+// Some names are terse: [Placing] is the settings for the placement of replicas, [Layout] the slots of each shard, [Cluster] the
 // cluster's identity and settings, and [JointTask] the deviations that await a joint judgement.
 package catalog

@@ -16,7 +16,7 @@
 //   - A request is what a sender says: "pay, at 10:01". A [Step] is what the history of an instance keeps of it. A plain step comes from a
 //     program. An observation comes from a source, and may name only a state; the judge then derives what it means.
 //   - The reporter of a step is the service or the source that has sent it. Its stamp is its provenance: the service, release, replica
-//     and trace. The first step of an instance is its beginning, which released names call its initialisation.
+//     and trace. The first step of an instance is its beginning, which stored names call its initialisation.
 //   - An implied step is put before the step of an observation that names another old state than the instance is in. A resync is a step
 //     that stands for any steps in a gap of a source. A backfill is what existing rows of a database tell about steps from before an
 //     adoption.

@@ -66,10 +66,6 @@ const (
 	// RestoreOverDeleted: deleted specifications, such as that of a drill, do not stand in the way of a restore. The node that
 	// proposes the restore checks that they have no instances.
 	RestoreOverDeleted = 6
-	// BackupRole: all nodes know the role backup.
-	BackupRole = 6
-	// ClusterID: servers name their cluster to clients.
-	ClusterID = 6
 	// Rules: the data of steps, rules, timeouts by state, withdrawn timeouts, and observations.
 	Rules = 7
 	// Disk: a replica need not write full snapshots, since every node can open its checkpoints.
@@ -89,12 +85,6 @@ const (
 	EraseEnded = 9
 	// MigrateFinished: a migration moves a finished instance if the new version has another retention.
 	MigrateFinished = 9
-	// MigrateWhere: all nodes know that an expression can limit a migration.
-	MigrateWhere = 9
-	// SafeSplit: a node applies a split in its own log before it takes a copy. The level of the node counts, not that of the cluster.
-	SafeSplit = 9
-	// SelectByEventTime: all nodes know event_time, event_age and has_event_time in the expressions that select instances.
-	SelectByEventTime = 9
 	// Ledger: a shard counts each kind of deviation with its course, also after its version is retired.
 	Ledger = 9
 	// Triage: the catalog keeps the states of deviations, and when a specification was deleted.
@@ -148,8 +138,6 @@ const (
 	FinalAction = 10
 	// ReadAgain: what a second reading of a source finds counts once.
 	ReadAgain = 10
-	// SelectByDays: all nodes take days in the durations of the expressions that select instances.
-	SelectByDays = 10
 	// Senders: a step keeps its sender, its trace and its transaction, and the catalog has the setting trace_url.
 	Senders = 10
 	// Impact: an instance knows its deviations, and a shard counts them by release. A decision can name the release of a fix, and an
@@ -161,8 +149,6 @@ const (
 const (
 	// SettleTime: the catalog has the setting settle_time.
 	SettleTime = 11
-	// NotifyUnchecked: the state of notifications has topics about refused and dropped steps. An earlier sender would call them deviations.
-	NotifyUnchecked = 11
 	// DrillRefusals: a refused step of an unknown instance of a drill counts for the specification of drills, not for any.
 	DrillRefusals = 11
 	// OldClocks: if a shard skips the level Order, event times alone forbid no step of the versions that it already has.
@@ -282,15 +268,10 @@ const (
 	// ListedOnce: an unchecked finding says whether an adoption, other unseen steps or a possible deviation already stand for it in the
 	// list of deviations. A field that the step lacks is blamed before the unknown past.
 	ListedOnce = 13
-	// QuickCounts: a shard can count the steps of its deviating transitions without listing them. That changes no result.
-	QuickCounts = 13
 	// TypedSteps: a step that a person has typed without an event time is dated by its arrival.
 	TypedSteps = 13
 	// UnknownTimes: a missing step whose time is unreadable may have happened before the steps that are stored.
 	UnknownTimes = 13
-	// Stalls: every node shows the stalled replicas of the others as behind. Below this level, a node also reports its own as an alarm,
-	// which earlier releases pass on. No state machine changes.
-	Stalls = 13
 	// EarliestBegins: of the records that claim the beginning of an instance, the earliest has it, and the others are ordinary steps.
 	EarliestBegins = 13
 	// SeveralStreams: a step or a deletion waits for the other streams of its own mapping. A step that is skipped for want of its

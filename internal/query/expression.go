@@ -206,7 +206,7 @@ func Compile(source string) (*Expression, error) {
 	return &Expression{source: source, program: program, needs: needsOf(tree), tests: &tests, onlyTests: onlyTests}, nil
 }
 
-// MetaTests is for Spex's own use. The expression is false for an instance that fails one of the tests. The caller must not change them.
+// MetaTests returns tests of the metadata. The expression is false for an instance that fails one. The caller must not change them.
 func (e *Expression) MetaTests() []sieve.Test { return *e.tests }
 
 // position returns where a part of the expression begins, counted from 1.

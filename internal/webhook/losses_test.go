@@ -34,7 +34,9 @@ func (d *dropping) ListDeviations(_ context.Context, req *spexv1.ListDeviationsR
 	spots := []*spexv1.BlindSpot{
 		{Id: "abc", Kind: triage.Dropped, Count: n, Text: "Clients have dropped steps."}, {Id: "def", Kind: triage.Pending, Count: n},
 	}
-	triage.CompleteRows(spots)
+	for _, spot := range spots {
+		triage.Describe(spot)
+	}
 	return &spexv1.ListDeviationsResponse{BlindSpots: spots}, nil
 }
 

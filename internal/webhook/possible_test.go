@@ -69,7 +69,9 @@ func TestAMessageHasTheNewestCaseAndTheTopicDoesNot(t *testing.T) {
 		line.Id, line.Spec, line.Count, line.Text, line.LastTime = "abc", "plan", 2, "Its text.", timestamppb.New(now)
 		line.Example = &spexv1.Occurrence{Instance: "p", Explanation: "5023 <= 4017 is false."}
 		cluster := listOf{spots: []*spexv1.BlindSpot{{Id: "other"}, line}}
-		triage.CompleteRows(cluster.spots)
+		for _, spot := range cluster.spots {
+			triage.Describe(spot)
+		}
 		d := digest.New(digest.Rules{Every: time.Hour}, nil)
 		d.TakeLoss(digest.Loss{Namespace: "default", Line: line}, now)
 		d.Compose(now)

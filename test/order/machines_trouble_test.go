@@ -8,6 +8,7 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/backup"
 	"github.com/spexio/spex/internal/testkit/bare"
+	"github.com/spexio/spex/internal/verdict/sieve"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/ring"
 )
@@ -48,7 +49,7 @@ func (m *machines) split() {
 
 func (m *machines) migrate(spec string) {
 	for _, g := range m.groups {
-		_, cmd, _, err := g.leader.PlanMigration(m.install(g, spec), 1, "")
+		_, cmd, _, err := g.leader.PlanMigration(m.install(g, spec), 1, "", &sieve.Migration{})
 		m.must(err)
 		if cmd != nil {
 			m.value(m.propose(g, cmd)[0])

@@ -11,7 +11,7 @@ import (
 
 // The older requests of a window may lie in segments, which are stored apart and read on demand (package fsm/internal/segments). The window
 // then keeps a fingerprint, a short hash, of each of their ids. So a look-up reads a segment only for a retry, or by chance: for one new id
-// in 64, if the window is full. The methods of this file are for Spex's own use.
+// in 64, if the window is full.
 
 // fingerprintBytes is the size of the short hash that a window keeps of each request id in a stored segment, to avoid reading the segment
 // for a new id. These hashes are stored, so the size is part of the format.

@@ -85,9 +85,6 @@ func shortTag(id string) (tag byte) {
 // Len returns the number of requests that the window remembers.
 func (w *Window) Len() int { return w.entries.Len() }
 
-// Room returns the window's capacity: for how many requests it has allocated memory.
-func (w *Window) Room() int { return w.entries.Room() }
-
 // At returns the request at an index below Len, in the order in which the requests were applied. The caller must not
 // change the request.
 func (w *Window) At(i int) *Request { return w.entries.At(i) }

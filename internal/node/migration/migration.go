@@ -22,12 +22,11 @@ import (
 
 // Why an instance stays; see spexv1.StayedInstances.
 const (
-	Finished     = "finished"
-	Deleted      = "deleted"
-	FeatureLevel = "feature_level"
-	NotSelected  = "not_selected"
-	Unevaluated  = "unevaluated"
-	Deferred     = "deferred"
+	Finished    = "finished"
+	Deleted     = "deleted"
+	NotSelected = "not_selected"
+	Unevaluated = "unevaluated"
+	Deferred    = "deferred"
 )
 
 // Target returns the newest version of the specification of a request, if instances can move there.
@@ -79,7 +78,7 @@ func (p Planner) Plan(to machine.SpecKey, where, after string) (page *Page, err 
 		only.Tests = e.MetaTests()
 	}
 	page = &Page{to: to}
-	page.plan, page.Command, page.next, err = p.Shard.PlanSelectedMigration(to, p.Catalog.FirstVersion(to), after, only)
+	page.plan, page.Command, page.next, err = p.Shard.PlanMigration(to, p.Catalog.FirstVersion(to), after, only)
 	page.deferred = only.Deferred
 	if until := p.Catalog.Horizon().Of(to); page.Command != nil && until != math.MaxInt64 {
 		page.Command.GetMigrateInstances().Until = until

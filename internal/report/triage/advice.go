@@ -424,8 +424,8 @@ func specialGuide(kind, special string) guide {
 	return g
 }
 
-// describeRow sets the Title, the Task and the Advice of a blind spot.
-func (g guide) describeRow(b *spexv1.BlindSpot) {
+// describe sets all fields of a blind spot that a guide determines.
+func (g guide) describe(b *spexv1.BlindSpot) {
 	title := strings.NewReplacer(
 		"{rule}", strconv.Quote(b.Rule), "{source}", strconv.Quote(cmp.Or(b.Source, b.Reporter)), "{reporter}", b.Reporter,
 		"{error}", strings.ReplaceAll(b.Reason, "_", " "),
@@ -434,21 +434,14 @@ func (g guide) describeRow(b *spexv1.BlindSpot) {
 		title = "possible deviation: " + b.Possible.GetTitle()
 	}
 	b.Title, b.Task, b.Advice = cmp.Or(title, b.Text), g.task, cmp.Or(g.advice, b.Remedy)
-}
-
-// describe sets all fields of a blind spot that a guide determines.
-func (g guide) describe(b *spexv1.BlindSpot) {
-	g.describeRow(b)
 	b.Group, b.Marks, b.Remedy = g.group, g.marks, strings.TrimSpace(g.advice+" "+g.more)
 }
 
-// CompleteRows gives a Title, a Task and an Advice to the blind spots that lack them, as those from a server of an earlier release do.
-func CompleteRows(spots []*spexv1.BlindSpot) {
-	for _, b := range spots {
-		if b.GetTitle() == "" {
-			guideOf(b).describeRow(b)
-		}
-	}
+// Describe sets the fields of a blind spot that its kind and its reason determine, such as the Title and the Task.
+func Describe(b *spexv1.BlindSpot) {
+	ownAdvice := b.Advice // a source knows best what it needs
+	guideOf(b).describe(b)
+	b.Advice = cmp.Or(ownAdvice, b.Advice)
 }
 
 // Evidence returns the sentence without which the advice for a blind spot cannot be followed, or "": the values of a possible deviation,

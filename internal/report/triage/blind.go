@@ -131,7 +131,7 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 	if f.OldCatalog {
 		add(OldCatalog, "", 0, "The newest specifications and states of deviations could not be read: see 'spex cluster status'.")
 	}
-	if f.Uncounted || slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Upgrade }) {
+	if slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Upgrade }) {
 		add(Upgrade, "", 0, "Timeouts and lost steps may be missing until all shards have finished the upgrade: see 'spex cluster upgrade'.")
 	}
 	logAhead := slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == LogAhead })
@@ -152,7 +152,7 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 		if c.Pending > 0 {
 			add(Pending, c.Spec, c.Pending, "Not judged yet: %s.", wording.Count(c.Pending, "step")).Where = "awaiting > 0"
 		}
-		if newest.Number == 0 || f.Uncounted {
+		if newest.Number == 0 {
 			continue
 		}
 		switch last := c.LastStepTime; {

@@ -29,9 +29,7 @@ func identify(b *spexv1.BlindSpot) {
 		reason = strconv.FormatUint(b.Count, 10)
 	}
 	b.Id = cmp.Or(b.Possible.GetId(), ledger.IDOf(b.Spec, b.Kind, b.Rule, cmp.Or(b.Reporter, b.Source), reason))
-	ownAdvice := b.Advice // a source knows best what it needs
-	guideOf(b).describe(b)
-	b.Advice = cmp.Or(ownAdvice, b.Advice)
+	Describe(b)
 }
 
 // beginningOf returns since when a blind spot holds whose parts have no first time, or nil if nothing tells.

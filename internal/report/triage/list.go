@@ -69,8 +69,6 @@ type ListInput struct {
 	// Specs has the specifications that the request is about, by name. Others has the names of the other specifications in the namespace.
 	Specs  map[string]Spec
 	Others []string
-	// Uncounted is set if a shard has not told how many steps it has checked.
-	Uncounted bool
 	// KnowsDoubts is set if all shards have said which instances are still unchecked; see DoubtParts. Otherwise no blind spot ends when its
 	// instances finish or are gone.
 	KnowsDoubts bool

@@ -123,8 +123,6 @@ func (f ListInput) whyNothing(req *spexv1.ListDeviationsRequest, steps uint64) s
 		return fmt.Sprintf("the namespace %q has no specification %q: %s", req.GetNamespace(), req.GetSpec(), wording.Instead(req.GetSpec(), f.Others))
 	case !exists:
 		return fmt.Sprintf("the namespace %q has no specification: see 'spex namespaces'", req.GetNamespace())
-	case f.Uncounted:
-		return ""
 	case req.GetSince() != nil || req.GetUntil() != nil:
 		return "no step came in this time"
 	}

@@ -13,7 +13,6 @@ import "github.com/tidwall/btree"
 type Tree[T any] interface {
 	Len() int
 	Get(key T) (T, bool)
-	GetAt(index int) (T, bool)
 	Min() (T, bool)
 	Max() (T, bool)
 	Items() []T
@@ -45,7 +44,6 @@ type tree[T any] struct{ b *btree.BTreeG[T] }
 
 func (t tree[T]) Len() int                            { return t.b.Len() }
 func (t tree[T]) Get(key T) (T, bool)                 { return t.b.Get(key) }
-func (t tree[T]) GetAt(index int) (T, bool)           { return t.b.GetAt(index) }
 func (t tree[T]) Min() (T, bool)                      { return t.b.Min() }
 func (t tree[T]) Max() (T, bool)                      { return t.b.Max() }
 func (t tree[T]) Items() []T                          { return t.b.Items() }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"regexp"
 	"strings"
-
-	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // The headers that name the sender of all steps of a call. Their values may be percent-encoded.
@@ -42,22 +40,4 @@ func TraceOfParent(header string) string {
 		return ""
 	}
 	return id
-}
-
-// DropProvenance removes sender, trace and transaction from the steps of a request, since earlier releases refuse these fields.
-// It reports whether there were any.
-func DropProvenance(req any) (dropped bool) {
-	switch r := req.(type) {
-	case *spexv1.InitInstanceRequest:
-		dropped = r.Sender != nil || r.TraceId != ""
-		r.Sender, r.TraceId = nil, ""
-	case *spexv1.TransitionRequest:
-		dropped = r.Sender != nil || r.TraceId != "" || r.Transaction != nil
-		r.Sender, r.TraceId, r.Transaction = nil, "", nil
-	case *spexv1.TransitionBatchRequest:
-		for _, step := range r.Transitions {
-			dropped = DropProvenance(step) || dropped
-		}
-	}
-	return dropped
 }

@@ -24,7 +24,9 @@ func TestEachPossibleDeviationIsAFindingWithItsOwnName(t *testing.T) {
 			line(triage.OrderUnknown, "close_steps", "bill"), line(triage.OrderUnknown, "clocks", "bill"), line(triage.LacksStep, "dropped", "bill"),
 		},
 	}}}
-	triage.CompleteRows(all[0].list.BlindSpots)
+	for _, spot := range all[0].list.BlindSpots {
+		triage.Describe(spot)
+	}
 	names := []string{"possible deviation: bill (close_steps)", "possible deviation: bill (clocks)", "possible deviation: bill (lacks_step)"}
 	for _, strict := range []bool{false, true} {
 		o := Options{gates: view.Gates{Deviation: true, Unchecked: strict}}

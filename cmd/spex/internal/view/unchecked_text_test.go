@@ -32,7 +32,9 @@ func drawDoubts(width int, style ListStyle) string {
 			Triage: &spexv1.Triage{State: triage.Known, Time: at},
 		}},
 	}
-	triage.CompleteRows(triage.AllBlindSpots(resp))
+	for _, spot := range triage.AllBlindSpots(resp) {
+		triage.Describe(spot)
+	}
 	var text strings.Builder
 	DrawDeviations(&text, cli.Painter{Width: width}, resp, style)
 	return text.String()
