@@ -32,7 +32,7 @@ import (
 // TestTheAccountsBalance sends good, damaged, refused, repeated and late records by every way in, and disturbs the cluster between
 // them. The test knows what should become of each record from how it has made the record, and reads no response for that.
 func TestTheAccountsBalance(t *testing.T) {
-	for seed := range seed.Range(long.Pick(2, 12)) {
+	for seed := range seed.Range(long.Pick(1, 12)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				b := &bookkeeper{t: t, random: rand.New(rand.NewPCG(seed, 52)), want: map[string]balance{}, dir: t.TempDir()}

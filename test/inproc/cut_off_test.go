@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -36,7 +37,7 @@ func testCutOffNodeRefuses(t *testing.T) {
 		_, err := api.GetInstance(ctx, &spexv1.GetInstanceRequest{Id: id})
 		return time.Since(start), errorDetail(err)
 	}
-	for i, id := range []string{"cut-a", "cut-a", "cut-b", "cut-c", "cut-d", "cut-a"} {
+	for i, id := range []string{"cut-a", "cut-a", "cut-b", "cut-c", "cut-d", "cut-a"}[:long.Pick(3, 6)] {
 		took, d := call(id)
 		t.Logf("call %d: %v: %s", i, took, d.GetMessage())
 		if !d.GetNotApplied() || d.GetReason() != typesv1.Reason_REASON_NO_LEADER || !strings.Contains(d.GetMessage(), "no leader of shard") {
@@ -60,7 +61,10 @@ func testCutOffNodeRefuses(t *testing.T) {
 // TestALeaderHintComesInTime: a node without a replica has forwarded a request to a leader that
 // then falls silent. The node sends the request to the new leader as soon as gossip names it. With
 // this route budget, the node would ask the replicas for their leader only after a minute.
-func TestALeaderHintComesInTime(t *testing.T) { inBubble(t, testALeaderHintComesInTime) }
+func TestALeaderHintComesInTime(t *testing.T) {
+	long.Only(t)
+	inBubble(t, testALeaderHintComesInTime)
+}
 
 func testALeaderHintComesInTime(t *testing.T) {
 	c := Start(t, Options{Nodes: 4, Shards: 4, Configure: func(_ int, cfg *server.Config) { cfg.RouteBudget = 10 * time.Minute }})
@@ -101,6 +105,7 @@ func testALeaderHintComesInTime(t *testing.T) {
 // Two of five nodes lose the others. They leave the load balancer, even if they lead a shard. Only the one with the option is not ready,
 // and sends its clients away.
 func TestAMinorityLeavesTheLoadBalancer(t *testing.T) {
+	long.Only(t)
 	inBubble(t, func(t *testing.T) {
 		c := Start(t, Options{Nodes: 5, Shards: 2, Configure: func(node int, cfg *server.Config) {
 			withHTTP(cfg)

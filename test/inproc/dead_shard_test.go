@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -122,6 +123,7 @@ func passes(t *testing.T, c *Cluster, node int, path string) bool {
 
 // The last node of a dead shard restarts, and so is not ready. It still serves, and notifies when it leads the catalog.
 func TestARestartBesideADeadShard(t *testing.T) {
+	long.Only(t)
 	inBubble(t, func(t *testing.T) {
 		w := startWide(t)
 		w.killShard()

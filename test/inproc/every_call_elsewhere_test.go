@@ -18,6 +18,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/auth"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
@@ -107,6 +108,9 @@ func TestEveryCallElsewhere(t *testing.T) {
 	t.Parallel()
 	for name, dead := range map[string]bool{"all is well": false, "another shard is dead": true} {
 		t.Run(name, func(t *testing.T) {
+			if dead {
+				long.Only(t)
+			}
 			inBubble(t, func(t *testing.T) { callElsewhere(t, dead) })
 		})
 	}

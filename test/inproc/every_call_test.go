@@ -14,6 +14,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/auth"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/wire/tlsfiles"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -60,6 +61,9 @@ func TestEveryCallWithEveryToken(t *testing.T) {
 	t.Parallel()
 	for _, condition := range nodeConditions {
 		t.Run(condition.name, func(t *testing.T) {
+			if condition.slow {
+				long.Only(t)
+			}
 			inBubble(t, func(t *testing.T) { sendEveryCall(t, condition) })
 		})
 	}

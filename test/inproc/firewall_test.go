@@ -137,17 +137,20 @@ func (w *walled) open() {
 	awaitAgreement(w.t, w.Cluster, 0)
 }
 
-// bothFirewalls runs a test with a firewall that refuses connections, and with one that drops their packets.
-func bothFirewalls(t *testing.T, test func(t *testing.T, drop bool)) {
+// bothFirewalls runs a test with a firewall that refuses connections, and with one that drops their packets. If only is
+// not empty, it names the one firewall to run.
+func bothFirewalls(t *testing.T, only string, test func(t *testing.T, drop bool)) {
 	t.Parallel()
 	for name, drop := range map[string]bool{"refuse": false, "drop": true} {
-		t.Run(name, func(t *testing.T) { inBubble(t, func(t *testing.T) { test(t, drop) }) })
+		if only == "" || only == name {
+			t.Run(name, func(t *testing.T) { inBubble(t, func(t *testing.T) { test(t, drop) }) })
+		}
 	}
 }
 
 // Raft has no reason to replace a leader that still connects to its followers.
 func TestALeaderThatNobodyCanCallStepsDown(t *testing.T) {
-	bothFirewalls(t, func(t *testing.T, drop bool) {
+	bothFirewalls(t, long.Pick("drop", ""), func(t *testing.T, drop bool) {
 		w := startWalled(t, Options{Shards: 3})
 		deaf := w.Leader(0, 0) // it leads a shard too
 		a, b := (deaf+1)%3, (deaf+2)%3
@@ -173,7 +176,7 @@ func TestALeaderThatNobodyCanCallStepsDown(t *testing.T) {
 }
 
 func TestANodeThatCannotCallGetsNoLeadership(t *testing.T) {
-	bothFirewalls(t, func(t *testing.T, drop bool) {
+	bothFirewalls(t, long.Pick("refuse", ""), func(t *testing.T, drop bool) {
 		w := startWalled(t, Options{Shards: 3})
 		a := w.Leader(0, 0)
 		mute, b := (a+1)%3, (a+2)%3
@@ -202,7 +205,7 @@ func TestANodeThatCannotCallGetsNoLeadership(t *testing.T) {
 }
 
 func TestTwoNodesThatCannotTalkUseTheThird(t *testing.T) {
-	bothFirewalls(t, func(t *testing.T, drop bool) {
+	bothFirewalls(t, long.Pick("drop", ""), func(t *testing.T, drop bool) {
 		w := startWalled(t, Options{Shards: 3})
 		a := w.Leader(0, 0)
 		b, third := (a+1)%3, (a+2)%3
@@ -245,7 +248,7 @@ func TestARelayWorksWithTLS(t *testing.T) {
 // that is ready serves, the leaders stay, and no acknowledged step is lost.
 func TestFirewalls(t *testing.T) {
 	t.Parallel()
-	for seed := range seed.Range(long.Pick(2, 6)) {
+	for seed := range seed.Range(long.Pick(1, 6)) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) { playFirewalls(t, rand.New(rand.NewPCG(seed, 0))) })
 		})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/backup"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
@@ -31,6 +32,9 @@ func TestALostShard(t *testing.T) {
 		{"empty", 2, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
+			if tc.name != "a parent" {
+				long.Only(t)
+			}
 			inBubble(t, func(t *testing.T) { loseShard(t, tc.shard, tc.empty) })
 		})
 	}

@@ -25,7 +25,7 @@ import (
 )
 
 var (
-	outageSeeds  = flag.Int("outages.seeds", 0, "how many schedules TestRollingOutages runs; 0 means 2, or 12 in the long form")
+	outageSeeds  = flag.Int("outages.seeds", 0, "how many schedules TestRollingOutages runs; 0 means 1, or 12 in the long form")
 	outageSerial = flag.Bool("outages.serial", false, "run them one after the other, so that -failfast stops at the first failure")
 	outageFrom   = flag.Uint64("outages.from", seed.First(), "the first of these schedules")
 )
@@ -69,7 +69,7 @@ func randomSchedule(seed uint64) schedule {
 func TestRollingOutages(t *testing.T) {
 	seeds := *outageSeeds
 	if seeds == 0 {
-		seeds = long.Pick(2, 12)
+		seeds = long.Pick(1, 12)
 	}
 	for seed := *outageFrom; seed < *outageFrom+uint64(seeds); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/backup"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -82,6 +83,9 @@ func TestARestoreReturnsWhenEveryNodeServes(t *testing.T) {
 	for _, way := range []string{"whole", "resumed", "cancelled", "empty"} {
 		for _, slow := range []string{"a leader of a shard", "a bystander"} {
 			t.Run(fmt.Sprint(way, ", beside ", slow), func(t *testing.T) {
+				if (way == "whole") == (slow == "a bystander") {
+					long.Only(t)
+				}
 				inBubble(t, func(t *testing.T) { testRestoreServes(t, way, slow == "a bystander") })
 			})
 		}

@@ -57,7 +57,7 @@ func TestNodesTradeAddressesUnderStaleNames(t *testing.T) {
 		"one name leads to a neighbour": {stale: [3]int{1, 1, 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if c.tls {
+			if name != "all nodes trade" {
 				long.Only(t)
 			}
 			inBubble(t, func(t *testing.T) { testStaleNames(t, c.stale, c.tls) })

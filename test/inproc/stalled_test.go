@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard"
 )
@@ -19,7 +20,12 @@ func TestAReplicaThatAppliesNothingIsBehind(t *testing.T) {
 		{name: "shard 1", group: 1, leads: true},
 		{name: "shard 1", group: 1},
 	} {
-		t.Run(fmt.Sprintf("%s/leads=%t", tc.name, tc.leads), func(t *testing.T) { inBubble(t, tc.run) })
+		t.Run(fmt.Sprintf("%s/leads=%t", tc.name, tc.leads), func(t *testing.T) {
+			if tc.leads != (tc.group == 1) {
+				long.Only(t)
+			}
+			inBubble(t, tc.run)
+		})
 	}
 }
 
