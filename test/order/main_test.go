@@ -9,6 +9,7 @@
 package order
 
 import (
+	"runtime/debug"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -18,6 +19,7 @@ import (
 
 func TestMain(m *testing.M) {
 	long.DiskInMemory()
+	debug.SetGCPercent(800) // the heap is small, and each search leaves much garbage
 	goleak.VerifyTestMain(m,
 		// A library below the stores starts this goroutine in its init, once per process.
 		goleak.IgnoreTopFunction("github.com/golang/glog.(*fileSink).flushDaemon"),

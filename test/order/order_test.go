@@ -30,7 +30,7 @@ var mustMeet = map[evidence][]string{
 
 // However the steps of an instance arrive, bare state machines find what log check finds in the sorted log.
 func TestArrivalsChangeNoVerdict(t *testing.T) {
-	usual := map[evidence]int{byTimes: long.Pick(50, 220), byCauses: long.Pick(20, 50), byVersions: long.Pick(20, 50), byCommits: long.Pick(30, 100)}
+	usual := map[evidence]int{byTimes: long.Pick(30, 220), byCauses: long.Pick(10, 50), byVersions: long.Pick(20, 50), byCommits: long.Pick(10, 100)}
 	for _, e := range allEvidence {
 		t.Run(string(e), func(t *testing.T) {
 			seen, played := coverage{}, 0
@@ -68,7 +68,7 @@ func TestAFaultIsInDoubtWhileACauseIsAwaited(t *testing.T) {
 
 // Few plays are checked while a cause is awaited, unless they have many looks.
 func TestManyLooksAtHeldSteps(t *testing.T) {
-	for seed := range seeds(long.Pick(20, 200)) {
+	for seed := range seeds(long.Pick(5, 200)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			d := newDice(seed)
 			p := newPlay(t, d, newMachines(t, d), coverage{})

@@ -85,6 +85,17 @@ const (
 // floors has the least share of the provable faults that are deviations, in percent. All others must be named as possible.
 var floors = map[string]int{withoutHole: 100, inBusyLives: 90, inStallingLives: 50, afterHole: 90, afterHoles: 60, afterManyHoles: 30}
 
+// fewLives returns the number of lives in the short form.
+func (s setting) fewLives() int {
+	switch s.name {
+	case "stalling": // one such life costs as much as a hundred others
+		return 0
+	case "versions": // fewer would miss a scene
+		return s.lives
+	}
+	return (s.lives + 2) / 3
+}
+
 // lifeOf returns the life of a seed. The specifications take turns.
 func (s setting) lifeOf(seed uint64) *life {
 	own := uint64(crc32.ChecksumIEEE([]byte(s.name)))
@@ -96,7 +107,7 @@ func (s setting) lifeOf(seed uint64) *life {
 func TestVerdictsFollowTheDefinition(t *testing.T) {
 	seen, all, played := coverage{}, 0, 0
 	for _, s := range settings {
-		for n := range seeds(long.Pick(1, 12) * s.lives) {
+		for n := range seeds(long.Pick(s.fewLives(), 12*s.lives)) {
 			all++
 			t.Run(fmt.Sprint(s.name, "/", n), func(t *testing.T) {
 				played++
@@ -137,6 +148,9 @@ func TestRareLivesFollowTheDefinition(t *testing.T) {
 		{"many-holes", 481589450, "a fault is allowed in the state that an excuse has assumed, and a later, correct step is not"},
 	} {
 		i := slices.IndexFunc(settings, func(s setting) bool { return s.name == rare.setting })
+		if settings[i].steps > 100 && long.Pick(true, false) {
+			continue
+		}
 		if c := compare(t, settings[i].lifeOf(rare.seed), coverage{}); len(c.wrong) > 0 {
 			t.Errorf("%s: %v", rare.what, c)
 		}
@@ -147,6 +161,9 @@ func TestRareLivesFollowTheDefinition(t *testing.T) {
 func checkShares(t *testing.T, seen coverage) {
 	for place, floor := range floors {
 		found, provable := seen["found "+place], seen["provable "+place]
+		if place == inStallingLives && long.Pick(true, false) {
+			continue
+		}
 		t.Logf("%d of %d provable faults %s are deviations", found, provable, place)
 		// Other seeds have too few faults in the short form.
 		if 100*found < floor*provable && (seed.IsDefault() || long.Pick(false, true)) || provable == 0 && seed.IsDefault() {
