@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -109,6 +110,7 @@ rules: [{name: covered, action: send, require: sum.add_pay.amount - sum.remove_p
 		s.steps("init order b; b send; b reopen; b edit; init order c; c send; !c edit")
 	})
 	t.Run("many-adopted", func(t *testing.T) {
+		long.Only(t)
 		s := newShop(t, server)
 		for i := range 200 {
 			s.steps(fmt.Sprintf("adopt order adopted-%d sent", i))

@@ -38,7 +38,7 @@ var waysIn = []struct {
 	onlyLong bool
 }{
 	{"log check", func(p *trip) { p.logCheck().compare(p.T, p.workflows, lastHour, leeway{}) }, false},
-	{"log check --adopt", (*trip).adopt, false},
+	{"log check --adopt", (*trip).adopt, true},
 	{"replay", (*trip).replay, false},
 	{"HTTP", (*trip).post, false},
 	{"backfill", func(p *trip) { p.backfill(true) }, true},
@@ -46,9 +46,9 @@ var waysIn = []struct {
 	{"backfill in two runs", func(p *trip) { p.repeat(true) }, true},
 	{"late records", func(p *trip) { p.repeat(false) }, true},
 	{"mended mapping", (*trip).mend, true},
-	{"live", func(p *trip) { p.live(true) }, false},
+	{"live", func(p *trip) { p.live(true) }, true},
 	{"live without begins", func(p *trip) { p.live(false) }, true},
-	{"restore", (*trip).restore, false},
+	{"restore", (*trip).restore, true},
 }
 
 // TestEveryWayInFindsTheSame: the same records have the same forbidden steps, broken rules, missed deadlines and timeouts, however they

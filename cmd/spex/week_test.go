@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/test/inproc"
@@ -35,6 +36,7 @@ type week struct {
 }
 
 func TestAnOrdinaryWeekAccusesNobody(t *testing.T) {
+	long.Only(t)
 	t.Chdir(t.TempDir())
 	first := weekCode{"pay", "ship", "deliver"}
 	w := &week{session: session{T: t}, clock: newServerClock(serverEpoch)}
