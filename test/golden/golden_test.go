@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,7 +22,9 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/internal/backup"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/longlived"
 	"github.com/spexio/spex/shard"
 )
@@ -128,8 +131,14 @@ func TestOpensReleasedData(t *testing.T) {
 	if err != nil || len(found) == 0 {
 		t.Fatalf("no data: %v", err)
 	}
+	// The short form has the oldest data, the oldest backup, and both of the newest release.
+	newest := fmt.Sprint("level-", feature.Released)
+	short := []string{"2ceab11/data.tar.gz", "level-4/backup.tar.gz", newest + "/data.tar.gz", newest + "/backup.tar.gz"}
 	for _, file := range found {
 		t.Run(file, func(t *testing.T) {
+			if !slices.Contains(short, filepath.ToSlash(file)) {
+				long.Only(t)
+			}
 			t.Parallel()
 			dir := t.TempDir()
 			unpack(t, file, dir)

@@ -10,12 +10,16 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // The shards of an earlier release know nothing of slots. They split, and respond as before.
 func TestSplitsReleasedData(t *testing.T) {
 	for _, release := range []string{"9e71e54", "level-7"} {
 		t.Run(release, func(t *testing.T) {
+			if release != "level-7" {
+				long.Only(t)
+			}
 			t.Parallel()
 			dir := t.TempDir()
 			unpack(t, release+"/data.tar.gz", dir)
