@@ -91,7 +91,7 @@ func TestSortedSearchesAgreeWithSingleReads(t *testing.T) {
 	for _, name := range customers {
 		tests[name] = []sieve.Test{{Key: "customer", Passes: func(value string, present bool) bool { return !present || value == name }}}
 	}
-	long.Checks(t, 20)
+	long.Checks(t, 5)
 	rapid.Check(t, func(rt *rapid.T) {
 		c := newCrowd(t, rt)
 		for _, one := range c.cached.copies[1:] {

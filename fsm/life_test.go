@@ -12,7 +12,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"reflect"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -47,13 +46,11 @@ var lifeShrink = flag.Bool("life.shrink", false, "after a failure of TestALongLi
 // Features fail where they meet. A life mixes all that programs, people and leaders do to a cluster of bare state machines, on a fake
 // clock and with the lowest limits. Nothing may halt, all replicas must give the same responses, and the books must balance.
 func TestALongLife(t *testing.T) {
-	// Each hash allocates a large buffer while the heap is small, so the collector would run all the time.
-	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	lifetime, err := time.ParseDuration(cmp.Or(os.Getenv("SPEX_TEST_LIFETIME"), "0s"))
 	if err != nil {
 		t.Fatalf("SPEX_TEST_LIFETIME: %v", err)
 	}
-	lives, end := long.Pick[uint64](8, 16), time.Now().Add(lifetime)
+	lives, end := long.Pick[uint64](3, 16), time.Now().Add(lifetime)
 	seen, lived := map[string]int{}, uint64(0)
 	for n := seed.First(); n < seed.First()+lives || time.Now().Before(end); n++ {
 		before := lived

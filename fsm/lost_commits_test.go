@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -209,7 +210,7 @@ func TestAServiceThatFollowsItsDatabase(t *testing.T) {
 		km, insured int
 	}
 	next := map[string][2]string{"new": {"book", "booked"}, "booked": {"pay", "paid"}, "paid": {"lend", "lent"}, "lent": {"return", "returned"}, "returned": {"book", "booked"}}
-	for seed := range uint64(120) {
+	for seed := range long.Pick[uint64](40, 120) {
 		random, r := rand.New(rand.NewPCG(seed, 1)), newRelayed(t, "booking")
 		commits, losses := []row{{state: "new"}}, 0
 		r.play("A begin")

@@ -235,7 +235,7 @@ func correctRental(dice *rand.Rand, steps int) (actions []string) {
 // 'model: specification', and knows no learned model.
 func TestALearnedModelAccusesNoCorrectInstance(t *testing.T) {
 	dice := rand.New(rand.NewPCG(seed.First(), 1))
-	for round := range long.Pick(400, 4000) {
+	for round := range long.Pick(100, 4000) {
 		file := []string{"rental_learned", "sealed"}[round%2]
 		var queues [2][]string
 		var again []string

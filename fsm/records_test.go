@@ -979,7 +979,7 @@ func identifiersIn(t *testing.T, store kv.Reader) map[machine.Key]int {
 
 // TestSortedChangesServeLaterSearches: repeated searches stop walking through the changed records, and find what changes after the sort.
 func TestSortedChangesServeLaterSearches(t *testing.T) {
-	long.Checks(t, 10)
+	long.Checks(t, 4)
 	rapid.Check(t, func(rt *rapid.T) {
 		c := newCrowd(t, rt)
 		for range 3 {

@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/tape"
 	"github.com/spexio/spex/internal/verdict/timeline"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -89,6 +90,9 @@ func TestReleasedEntriesHaveTheRareCases(t *testing.T) {
 	}
 	steps := map[string]int{}
 	for _, tp := range r.Tapes {
+		if len(steps) == len(recordedCases) && long.Pick(true, false) {
+			break
+		}
 		if !tp.Catalog {
 			countRecordedCases(t, tp, steps)
 		}

@@ -3,7 +3,6 @@ package fsm_test
 import (
 	"fmt"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/tape"
 	"github.com/spexio/spex/internal/testkit/tape/replay"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
@@ -28,14 +28,15 @@ const maxFailedTapes = 3
 // During an upgrade, replicas of two releases apply the same entries. If this test fails, they would diverge: the change that made it
 // fail must begin at a new feature level. A new recording does not help, since the release makes it.
 func TestReleasedEntriesReachTheSameStates(t *testing.T) {
-	// Each hash allocates a large buffer while the heap is small, so the collector would run all the time.
-	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	files, err := filepath.Glob("testdata/released/*.gob.gz")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".gob.gz"), func(t *testing.T) {
+			if filepath.Base(file) != fmt.Sprintf("level-%d.gob.gz", feature.Released) {
+				long.Only(t)
+			}
 			r, err := tape.Load(file)
 			if err != nil {
 				t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -81,6 +82,7 @@ func (l *loanBook) book(b booking, now time.Time) {
 }
 
 func TestRulesAreExactAcrossDuplicatesHoldsAndSnapshots(t *testing.T) {
+	long.Checks(t, 25)
 	rapid.Check(t, func(rt *rapid.T) {
 		w, want := newTills(t, loanRules), loanBook{seq: 1, balance: map[string]int{}, loans: map[string]*loan{}}
 		w.begin("a")

@@ -567,6 +567,7 @@ func twins(t *testing.T, rt *rapid.T, old, next string, between func(*tills)) (w
 }
 
 func TestMigratedInstanceIsLikeOneThatBeganOnTheNewVersion(t *testing.T) {
+	long.Checks(t, 25)
 	rapid.Check(t, func(rt *rapid.T) {
 		same := func(what string, got, want any) {
 			if fmt.Sprint(got) != fmt.Sprint(want) {
@@ -612,6 +613,7 @@ func TestMigratedInstanceIsLikeOneThatBeganOnTheNewVersion(t *testing.T) {
 }
 
 func TestTrialFindsWhatTheNewVersionWouldHave(t *testing.T) {
+	long.Checks(t, 25)
 	rapid.Check(t, func(rt *rapid.T) {
 		draw := rapid.SampledFrom([]func(*rapid.T) string{drawTill, drawRecallingTill}).Draw(rt, "rules")
 		next := draw(rt)

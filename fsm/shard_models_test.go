@@ -33,6 +33,7 @@ import (
 // late, twice, and with an old view of the catalog. It checks two promises: a step that was acknowledged as
 // learned is in every model that is sealed later, and no shard judges by a sealed model without that step.
 func TestSealProperty(t *testing.T) {
+	long.Checks(t, 25)
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newSealWorld(t, rt)
 		for range rapid.IntRange(10, 120).Draw(rt, "moves") {

@@ -29,7 +29,7 @@ import (
 // random points, and to three that keep 0, 1 and all records in their caches. It compares every answer and every
 // instance with the reference.
 func TestShardProperty(t *testing.T) {
-	long.Checks(t, 30)
+	long.Checks(t, 10)
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(t, rt)
 		for range rapid.IntRange(1, 60).Draw(rt, "entries") {

@@ -93,6 +93,7 @@ func (w *tills) stepOfRow(action string, version *uint64, after time.Duration) {
 
 // Neither the arrival nor the times matter. A step that shares its version with its copy is still a second step.
 func TestVersionsOrderSteps(t *testing.T) {
+	long.Checks(t, 25)
 	rapid.Check(t, func(r *rapid.T) {
 		actions := []string{"lock", "unlock", "lock", "sell", "fetch"}
 		sent := []int{0, 1, 2, 3, 4}
@@ -578,6 +579,9 @@ func TestABusyWalletIsJudgedByWhatItDid(t *testing.T) {
 		{"sums", coveredWallet, busy.Traffic{Steps: 200, PerSecond: 200, Writers: 8, Lag: 10 * ms}, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			if tt.traffic.Gathering > 0 && tt.name != "late steps that overlap for ever" {
+				long.Only(t)
+			}
 			for n := range seed.Range(long.Pick(1, 10)) {
 				var steps []busy.Step
 				w := playTraffic(t, tt.yaml, func(began time.Time) []busy.Step {
@@ -637,6 +641,7 @@ func TestALostUpdateThatAnotherOrderExplainsIsOnlyPossible(t *testing.T) {
 
 // In this traffic, a fault is among the first of the recent steps, and the step that explains it is no longer among them.
 func TestAnEarlyRivalKeepsAFaultOpen(t *testing.T) {
+	long.Only(t)
 	traffic := busy.Traffic{Steps: 300, PerSecond: 300, Writers: 16, Lag: 50 * time.Millisecond, Gathering: 400 * time.Millisecond}
 	w := playTraffic(t, busy.Balances, func(began time.Time) []busy.Step { return traffic.Draw(47000000, began) })
 	if got := w.outcome(); got.Findings > 0 {
@@ -690,7 +695,7 @@ model: specification
 transitions: [[new, open, free], [free, lock, held], [held, unlock, free]]
 timeouts: {held: 3s}
 `
-	for n := range seed.Range(long.Pick(4, 40)) {
+	for n := range seed.Range(long.Pick(1, 40)) {
 		random := rand.New(rand.NewPCG(n, 0))
 		w := playTraffic(t, lock, func(began time.Time) []busy.Step {
 			steps := busy.Traffic{Steps: 41, PerSecond: 100, Writers: 8}.Draw(n, began)
