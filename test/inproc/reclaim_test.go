@@ -59,6 +59,7 @@ func startFilled(t *testing.T, nodes int, prune time.Duration) *filledCluster {
 	c := &filledCluster{t: t, limits: diskspace.DefaultLimits(), log: newRecorder()}
 	c.Cluster = Start(t, Options{Nodes: nodes, Replicas: nodes, Shards: 1, Configure: func(node int, cfg *server.Config) {
 		cfg.Space, cfg.InstanceCacheBytes = c.limits, 8<<20
+		cfg.Memory.TotalBytes = 0 // the size of the write-ahead logs changes how much space comes back
 		c.log.configure(node, cfg)
 		dir := cfg.DataDir
 		cfg.Hooks.Space = func() (store.Usage, error) {
