@@ -63,7 +63,7 @@ func testPanicBesideACallReachesTheCall(t *testing.T) {
 		{"OnAll", func(ctx context.Context) {
 			_, _ = node.ListDeviations(ctx, &spexv1.ListDeviationsRequest{Namespace: "default", Limit: 1})
 		}},
-		{"(*Asker).All", func(ctx context.Context) { _, _ = node.Status(ctx, &spexv1.GetStatusRequest{}) }},
+		{"(*Surveyor).All", func(ctx context.Context) { _, _ = node.Status(ctx, &spexv1.GetStatusRequest{}) }},
 		{"findByID", func(ctx context.Context) {
 			_, _ = node.EraseInstances(ctx, &spexv1.EraseInstancesRequest{Namespace: "default", Ids: []string{"nobody"}})
 		}},
