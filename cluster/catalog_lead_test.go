@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/spexio/spex/fsm/catalog"
 )
 
 // electedGroup leads term 7 from a time on.
@@ -26,7 +28,7 @@ func TestRoundsOfTheLeader(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
-			c := &catalogReplica{group: electedGroup{from: start.Add(1200 * time.Millisecond)}}
+			c := &catalogReplica{machine: catalog.New(), group: electedGroup{from: start.Add(1200 * time.Millisecond)}}
 			time.AfterFunc(500*time.Millisecond, c.agenda.advance)
 			time.AfterFunc(2500*time.Millisecond, c.agenda.advance)
 			ctx, cancel := context.WithTimeout(t.Context(), 3500*time.Millisecond)

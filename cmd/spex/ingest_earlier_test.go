@@ -92,8 +92,8 @@ func numberIDLogSession(s session) {
 	const check, replay = "log check" + log + "job.yaml -o json ", "replay" + log + "--spec job -o json "
 	for _, ids := range [][2]string{{"1.1", "1.10"}, {"1.10", "1.1"}, {"1.10", "1.100"}, {"1", "1.00"}, {"1500", "15e2"}} {
 		s.write("l.jsonl", statusLines(fmt.Sprintf("%s:created %[1]s:active %s:created %[2]s:active", ids[0], ids[1])))
-		note := fmt.Sprintf("the ids %s (line 1) and %s (line 3) were read as one case: give --number-ids", ids[0], ids[1])
-		s.says("log info"+log, 0, strings.Replace(note, "one case", "one instance", 1))
+		note := fmt.Sprintf("the ids %s (line 1) and %s (line 3) were read as one instance: give --number-ids", ids[0], ids[1])
+		s.says("log info"+log, 0, note)
 		s.says(check, 1, `"cases": 1`, `"`+note)
 		s.says(check+"--number-ids value", 1, `"cases": 1`, "!give --number-ids")
 		s.says(check+"--number-ids written", 0, `"cases": 2`, "!give --number-ids")
@@ -102,7 +102,7 @@ func numberIDLogSession(s session) {
 
 	s.write("l.jsonl", statusLines("3.10:created 3.10:active"))
 	s.says(check, 0, "!give --number-ids")
-	s.says(replay+"--prefix a", 0, `"the id a3.10 (line 1) names the instance a3.1,`, "give --number-ids", "!as one case")
+	s.says(replay+"--prefix a", 0, `"the id a3.10 (line 1) names the instance a3.1,`, "give --number-ids", "!as one instance")
 	s.says(replay+"--prefix b --number-ids value", 0, "!give --number-ids")
 	s.says(replay+"--prefix b --number-ids written", 0, "!give --number-ids")
 	for _, id := range []string{"a3.1", "b3.1", "b3.10"} {

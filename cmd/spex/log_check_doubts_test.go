@@ -52,7 +52,7 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 		{"JSON below a header", " j |-----| " + object + `"fee":1}}|(1 row)`, "", cli.ExitFailed, []string{"psql -At", "!--skip-bad-lines"}},
 		{"other bad JSON", object + `"path":"C:\\"}}|{oops}`, "", cli.ExitFailed, []string{"--skip-bad-lines", "!psql"}},
 		{"no usual name for the case", "case,case id,action|1,1,submit", "", cli.ExitFailed, []string{"found no column for the case", "!concept:name"}},
-		{"padded names", " loan_id  ; action  ; at   ;fee|a;submit;@1;1", "-o json", 0, []string{`the case from \"loan_id\", the activity from \"action\"`}},
+		{"padded names", " loan_id  ; action  ; at   ;fee|a;submit;@1;1", "-o json", 0, []string{`the instance from \"loan_id\", the activity from \"action\"`}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := session{t, sh}

@@ -74,7 +74,7 @@ func watchedReports() []*spexv1.WatchResponse {
 				Shard: 2, Id: 7, Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Time: at, Namespace: "default", Spec: "orders", SpecVersion: 1,
 				Instance: "o-1", Incarnation: 9, Seq: 3, State: "paid", Transition: &typesv1.Transition{From: "new", Action: "skip", To: "paid"},
 				Judgement: &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, Reason: "ACTION_NOT_IN_SPEC", Explanation: "Why."},
-				Cursor:    "c0-1",
+				Cursor:    "c0-1", Conformance: "forbidden", Explanation: "Why.",
 			},
 			{
 				Shard: 1, Id: 3, Kind: typesv1.ReportKind_REPORT_KIND_TIMEOUT, Time: at, Namespace: "default", Spec: "orders", SpecVersion: 1,
@@ -250,6 +250,7 @@ func TestWatchShowsAStepOnce(t *testing.T) {
 	judged := proto.CloneOf(run)
 	run.Kind, run.Judgement = typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION, nil
 	run.RunViolation = &typesv1.RunViolation{Seq: 3, FoundSeq: 3, Explanation: `Specification "orders" does not allow "skip".`}
+	run.Explanation = run.RunViolation.Explanation
 	judged.Id++
 	next := proto.CloneOf(judged)
 	next.Id, next.Seq = next.GetId()+1, next.GetSeq()+1

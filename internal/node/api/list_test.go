@@ -61,9 +61,9 @@ func TestCounts(t *testing.T) {
 		return resp
 	}
 	other := &spexv1.CountInstancesResponse{States: []*spexv1.StateCount{
-		{Spec: "loop", SpecVersion: 2, State: "s", Instances: 1, OffModel: 1},
+		{Spec: "loop", SpecVersion: 2, State: "s", Instances: 1, OffModel: 1, Deviating: 1},
 		{Spec: "loop", SpecVersion: 1, Other: true, Instances: 5},
-		{Spec: "loop", SpecVersion: 1, State: "s", Instances: 2, OffModel: 1, Overdue: 2},
+		{Spec: "loop", SpecVersion: 1, State: "s", Instances: 2, OffModel: 1, Overdue: 2, Deviating: 2},
 	}}
 	want := &spexv1.CountInstancesResponse{Instances: 12, OffModel: 2, Overdue: 2, Deviating: 3, Truncated: true, Reads: []*spexv1.ReadInfo{{}}, States: []*spexv1.StateCount{
 		{Spec: "loop", SpecVersion: 1, State: "s", Instances: 6, OffModel: 1, Overdue: 2, Deviating: 2},

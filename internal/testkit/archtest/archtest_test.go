@@ -32,7 +32,7 @@ var pure = []string{
 	"internal/verdict/celduration", "internal/verdict/conformance", "internal/verdict/deviationsum", "internal/verdict/impact",
 	"internal/verdict/ledger", "internal/verdict/lookup", "internal/verdict/missingstep", "internal/verdict/oldids", "internal/verdict/possible",
 	"internal/verdict/provenance", "internal/verdict/reports", "internal/verdict/rules", "internal/verdict/sieve", "internal/verdict/tally",
-	"internal/verdict/timeline",
+	"internal/verdict/rowsteps", "internal/verdict/timeline",
 	"internal/wire/codec", "internal/wire/refusal", "internal/wire/slot",
 }
 

@@ -23,7 +23,6 @@ var machineClock = map[string]string{
 	"cluster/peer_status.go localStatus":              "tells it to peers, which compare it",
 	"internal/auth/guard/guard.go now":                "a default: a server passes the cluster's clock",
 	"internal/server/clock.go clusterTime":            "a default until the node is open",
-	"transport/api_access.go clusterTime":             "a default for a backend without a clock",
 	"internal/webhook/config.go now":                  "a default: a server passes the cluster's clock",
 	"internal/server/tls.go openPeerTLS":              "nodes need their certificates before they can compare clocks",
 	"internal/server/tracing/tracing.go entries":      "spans have the time of their machine",

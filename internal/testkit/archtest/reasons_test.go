@@ -15,8 +15,8 @@ var exportedName = regexp.MustCompile(`(?m)^\t[A-Z]\w* += "([a-z_]+)"`)
 // The row stands under the heading that these tools show for the name.
 func TestTheManualExplainsAllThatIsNotChecked(t *testing.T) {
 	rowsOf := map[string]int{triage.Rollout: 0, triage.Suspended: 0}
-	for _, file := range []string{"triage/blind.go", "missingstep/reasons.go", "possible/possible.go"} {
-		for _, m := range exportedName.FindAllStringSubmatch(read(t, "internal/verdict/"+file), -1) {
+	for _, file := range []string{"report/triage/blind.go", "verdict/missingstep/reasons.go", "verdict/possible/possible.go"} {
+		for _, m := range exportedName.FindAllStringSubmatch(read(t, "internal/"+file), -1) {
 			rowsOf[m[1]] = 0
 		}
 	}

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,7 +33,7 @@ func drawDoubts(width int, style ListStyle) string {
 			Triage: &spexv1.Triage{State: triage.Known, Time: at},
 		}},
 	}
-	for _, spot := range triage.AllBlindSpots(resp) {
+	for _, spot := range slices.Concat(resp.BlindSpots[1:], resp.MarkedBlindSpots) {
 		triage.Describe(spot)
 	}
 	var text strings.Builder
