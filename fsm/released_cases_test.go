@@ -84,15 +84,13 @@ func isAwaited(mark *statev1.MissingStep) bool { return mark.GetHeldFor() }
 func hasValues(d *typesv1.PossibleDeviation) bool { return len(d.GetFindings()) > 0 }
 
 func TestReleasedEntriesHaveTheRareCases(t *testing.T) {
+	long.Only(t)
 	r, err := tape.Load(fmt.Sprintf("testdata/released/level-%d.gob.gz", feature.Released))
 	if err != nil {
 		t.Fatal(err)
 	}
 	steps := map[string]int{}
 	for _, tp := range r.Tapes {
-		if len(steps) == len(recordedCases) && long.Pick(true, false) {
-			break
-		}
 		if !tp.Catalog {
 			countRecordedCases(t, tp, steps)
 		}

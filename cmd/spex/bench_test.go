@@ -8,6 +8,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/bench"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
+	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -60,6 +61,7 @@ func TestBench(t *testing.T) {
 
 // Over each protocol, a server stores exactly the steps that bench counts, and finds them correct.
 func TestBenchOverEveryProtocol(t *testing.T) {
+	long.Only(t)
 	s := startServer(t)
 	sh := newShell(s)
 	for _, protocol := range []string{"client", "grpc", "http --http-addr " + s.HTTPAddr()} {

@@ -38,6 +38,7 @@ func (s alarms) order(id, method string, paid int, passes bool) {
 }
 
 func TestARightInstanceKeepsTheRuleForAllOthers(t *testing.T) {
+	long.Only(t)
 	server := startServer(t)
 	t.Run("metadata", func(t *testing.T) {
 		s := newShop(t, server)

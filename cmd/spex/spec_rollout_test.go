@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -80,6 +81,7 @@ func (s rollingShop) must(_ any, err error) {
 }
 
 func TestRollout(t *testing.T) {
+	long.Only(t)
 	server, n := startServer(t), 0
 	// Each case begins with the version saleShips, and a paid instance called old.
 	run := func(name string, play func(rollingShop)) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
@@ -66,6 +67,7 @@ func liveBytes() int {
 }
 
 func TestASearchHoldsFewHeavyInstances(t *testing.T) {
+	long.Only(t)
 	m := newArchive(t)
 	for name, s := range map[string]*Selection{
 		"a condition": selecting(t, `seq > 1`),

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
 
@@ -116,6 +117,7 @@ func newShop(t *testing.T) *testShard {
 }
 
 func TestLongReadsAndMissingKeysChangeNoPage(t *testing.T) {
+	long.Only(t)
 	m := newShop(t)
 	for _, where := range []string{
 		`meta.customer == "acme"`, `meta.coupon == "spring"`, `meta.coupon in ["spring"] && meta.customer == "acme"`,

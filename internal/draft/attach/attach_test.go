@@ -22,6 +22,7 @@ import (
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/tables"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -259,6 +260,7 @@ func TestExistingRowsGiveOnlyRulesThatHoldBetweenTransactions(t *testing.T) {
 
 // The draft allows the one odd instance, but a draft of the others has a rule against it.
 func TestThePromiseHoldsInstancesOutOfTheRulesToo(t *testing.T) {
+	long.Only(t)
 	app := readApplication(t, "testdata/pipelines.txt")
 	r := app.attach(t, app.traffic(t, 99)+app.life(t, "create run pass1 green"))
 	if got := r.Specs[0].HeldOut; got.Instances != 100 || got.Flagged != 1 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/internal/draft/guess"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/tables"
 )
 
@@ -49,6 +50,7 @@ func TestAColumnThatAnotherRuleReadsRestartsNoDeadline(t *testing.T) {
 }
 
 func TestOnlyAPlainNameSaysThatWorkHasStarted(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	for state, want := range map[string]time.Duration{"running": time.Minute, "not_started": 0, "processing": 0} {
 		database, s := beatingJobs(state)
@@ -87,6 +89,7 @@ func renamed(database, column string) string {
 // A test suite books seconds ahead, so no time lies ahead when the watch ends. A time that most rows finish before, or that is named so,
 // is one of expiry. The summary names it, since rows may wait for it all the same.
 func TestTheWatchShowsADueTimeWhateverItsName(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		column        string
@@ -134,6 +137,7 @@ func watchWithSkew(t *testing.T, database string, s *script, skew time.Duration)
 }
 
 func TestAClockThatIsAheadHidesNoDueTime(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	database, booked := visits(0)
 	for name, c := range map[string]struct {
@@ -208,6 +212,7 @@ func TestTheDueTimeOfAKeptDeadlineCountsAsRead(t *testing.T) {
 }
 
 func TestADueTimeExcusesOnlyTheStateThatWaitsForIt(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	const day = 24 * time.Hour
 	for name, c := range map[string]struct {
@@ -237,6 +242,7 @@ func TestADueTimeExcusesOnlyTheStateThatWaitsForIt(t *testing.T) {
 }
 
 func TestAStateKeepsItsDueTimeIfRowsMayWaitThere(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	database, s := visits(0)
 	s.each(2000, 3, 12*time.Second, "+visits # pending NOW NOW "+ago(-time.Hour))
@@ -344,6 +350,7 @@ func TestAnAmendmentNamesATimeoutThatAccusesScheduledWork(t *testing.T) {
 }
 
 func TestAnAmendmentAddsNoDeadlineBesideAnEditedTimeout(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	for _, e := range []edit{{"confirmed: 1m", "confirmed: 30d"}, {"  confirmed: 1m.*\n", ""}} {
 		database, s := visits(0)
@@ -357,6 +364,7 @@ func TestAnAmendmentAddsNoDeadlineBesideAnEditedTimeout(t *testing.T) {
 
 // The first watch does not show where rows wait, so each state gets a deadline. The second would give pending a timeout.
 func TestAnAmendmentAddsNoTimeoutBesideAnEditedDeadline(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	const deadline = `(?m)^  - name: leaves-pending\n(?:    .*\n)+`
 	for _, e := range []edit{{`duration\(\\"1m`, `duration(\"1h`}, {deadline, ""}} {
@@ -374,6 +382,7 @@ func TestAnAmendmentAddsNoTimeoutBesideAnEditedDeadline(t *testing.T) {
 
 // In files of v0.7.0, one step has the fields of the deadlines and of the other rules.
 func TestAnAmendmentKeepsDeadlinesThatStartWithTheRow(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	database, s := beatingJobs("working")
 	s.earlierRules = []spec.Rule{{Actions: []string{"row"}, Expect: []string{"row"}}}

@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/internal/draft/guess"
 	"github.com/spexio/spex/internal/draft/invariant"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/tables"
 )
 
@@ -91,6 +92,7 @@ returns: *id order_id>orders status:text amount`,
 }
 
 func TestOnlyPaymentsAnswerAQuestionAboutPayments(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	for _, c := range []struct{ column, value, child, state, want string }{
 		{"amount_paid", "0", "shop_itemmodel", "open", "no payment was seen in amount_paid"},

@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/internal/draft/guess"
 	"github.com/spexio/spex/internal/draft/invariant"
 	"github.com/spexio/spex/internal/draft/mine"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/tables"
 )
 
@@ -28,6 +29,7 @@ func answerTo(t *testing.T, r *Result, question invariant.Question) (mine.Rule, 
 }
 
 func TestEachQuestionIsAnswered(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	app := readApplication(t, "testdata/market.txt")
 	r := app.attach(t, app.traffic(t, 100))
@@ -46,6 +48,7 @@ func TestEachQuestionIsAnswered(t *testing.T) {
 }
 
 func TestAnAnswerNamesItsExceptionsOrSaysWhyThereIsNone(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	for unpaid, wantsRule := range map[int]bool{1: true, 60: false} {
 		app := readApplication(t, "testdata/market.txt")
@@ -64,6 +67,7 @@ func TestAnAnswerNamesItsExceptionsOrSaysWhyThereIsNone(t *testing.T) {
 }
 
 func TestAQuestionAboutMoneyIsNotAskedOfJobs(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	app := readApplication(t, "testdata/pipelines.txt")
 	for _, a := range app.attach(t, app.traffic(t, 100)).Answers {
@@ -74,6 +78,7 @@ func TestAQuestionAboutMoneyIsNotAskedOfJobs(t *testing.T) {
 }
 
 func TestTheRulesThatEarnNoPlaceComeOnRequest(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	draft := func(all bool) (r *Result, rules int) {
 		app := readApplication(t, "testdata/invoices.txt")
@@ -100,6 +105,7 @@ func TestTheRulesThatEarnNoPlaceComeOnRequest(t *testing.T) {
 }
 
 func TestOnlyColumnsWithFewPlainValuesAreSent(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	app := readApplication(t, "testdata/market.txt")
 	text := string(app.attach(t, app.traffic(t, 100)).Mapping())

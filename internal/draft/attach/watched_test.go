@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/tables"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -145,6 +146,7 @@ func TestTheCommitsOfTheWatchRaiseALimit(t *testing.T) {
 
 // Some builds still work when the watch ends, long after its last commit. The many old rows must not outvote them.
 func TestALimitThatWatchedInstancesBreakIsLeftOut(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	for name, due := range map[string]string{"timeout-working": "note_at", "leaves-working": "run_at"} {
 		for slow, isKept := range map[int]bool{1: true, 4: false} {
@@ -229,6 +231,7 @@ func TestATimeoutThatAnAmendmentKeepsHasItsExceptions(t *testing.T) {
 }
 
 func TestWorkIsNotLateBeforeItIsDue(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	for _, c := range []struct{ stamp, due, existing string }{
 		{"status_changed_at", "run_at", ""},
@@ -321,6 +324,7 @@ func TestATimeoutThatAnAmendmentKeepsNamesTheRowsThatWereStuckBefore(t *testing.
 }
 
 func TestStuckRowsAreNamedIfNoLimitFindsThem(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	stuck := fmt.Sprintf("+ 900 working %s %[1]s ", ago(50*time.Hour))
 	for name, c := range map[string]struct {
@@ -373,6 +377,7 @@ func retriedJobs(lacksOldRows bool) (string, *script) {
 
 // Something updates five jobs every half minute. Three are stuck, 903 is put off each time, and 904 is not due.
 func TestAnUpdateDoesNotHideAStuckJob(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	for _, lacksOldRows := range []bool{false, true} {
 		database, s := retriedJobs(lacksOldRows)
@@ -432,6 +437,7 @@ func TestARowThatWasDeletedIsNotStuck(t *testing.T) {
 
 // The table logs its old rows only after the first run. In between, a person may have edited the condition of the mapping's step.
 func TestAnAmendmentDescribesTheDeadlinesOfItsFiles(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	for edit, anyUpdate := range map[string]bool{
 		"":                                      true,

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 func says(t *testing.T, d *Draft, want ...string) {
@@ -174,6 +175,7 @@ func TestEveryDraftPassesItsOwnLog(t *testing.T) {
 	spellings := []string{"%d", "-%d", "%d.50", "%d,25", "EUR %d", "t%d", " t %d ", "%dm", "2%03d-01-02 10:00:00", "\"a\n%d\"", "a\u00a0%d", strings.Repeat("long", 16) + "%d"}
 	oddities := []string{"", "NULL", "NA", "-", "0", "-7", "what"}
 	columns := []string{"case:w", "x", "y", "z_id"}
+	long.Checks(t, 20)
 	rapid.Check(t, func(t *rapid.T) {
 		formats := rapid.SliceOfN(rapid.SampledFrom(spellings), len(columns), len(columns)).Draw(t, "formats")
 		changes := rapid.SliceOfN(rapid.IntRange(0, 3), len(columns), len(columns)).Draw(t, "changes in three steps")

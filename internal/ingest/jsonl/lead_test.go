@@ -130,6 +130,7 @@ func TestWholeFilesThatBeginAlike(t *testing.T) {
 
 // Each story begins after the lines 1 and 2 of s.log. It is played for the file and for a pattern, with and without a stop at "away".
 func TestFollowedFilesThatBeginAlike(t *testing.T) {
+	long.Only(t)
 	const rename, cut = "move s.log s.log.1; ", "copy s.log s.log.1; truncate s.log; "
 	const shift = "move s.log.1 s.log.2; "
 	for name, c := range map[string]struct{ story, want, warning string }{

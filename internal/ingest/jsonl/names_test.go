@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // play does what a story says. An outage holds the follower at its next record.
@@ -70,6 +72,7 @@ func (w *world) play(story string) {
 
 // Each story is played twice. At "away", the follower either sleeps until its next look, or is stopped and later started again.
 func TestFilesOfALog(t *testing.T) {
+	long.Only(t)
 	for _, c := range []struct {
 		name, file, rotated, story, want string
 		// gaps has their number for a follower that runs on, and for one that is started again.
