@@ -42,16 +42,18 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 		ClusterId: cluster.ID, ClusterName: cluster.Name, NodeId: n.cfg.Self.GetId(), FeatureLevel: cluster.FeatureLevel, ReplicasAsked: cluster.Replicas,
 		PlacementPaused: n.catalog.machine.Placing().Paused, AwaitingRestore: n.AwaitsRestore(), Time: timestamppb.New(n.clock.Now()),
 	}
-	gossip := map[string]string{}
+	// The catalog refuses to list the level of a node that is too old, so what a node says in gossip comes first.
+	gossip, levels := map[string]string{}, map[string]uint32{}
 	for _, m := range n.cfg.Members() {
-		gossip[m.ID] = m.Status.String()
+		gossip[m.ID], levels[m.ID] = m.Status.String(), m.FeatureLevel
 	}
 	byNode := map[string]*spexv1.NodeStatus{}
 	for i, node := range nodes {
 		st := &spexv1.NodeStatus{
 			Id: node.GetId(), Name: node.GetName(), ClientAddress: node.GetClientAddress(), PeerAddress: node.GetPeerAddress(),
-			Gossip: gossip[node.GetId()], Reachable: answers[i] != nil, Version: answers[i].GetVersion(), FeatureLevel: node.GetFeatureLevel(), Zone: node.GetZone(),
-			Space: answers[i].GetSpace(), Memory: answers[i].GetMemory(), Notifications: answers[i].GetNotifications(), Alarms: answers[i].GetAlarms(), HttpAddress: answers[i].GetHttpAddress(), State: nodeStates[n.catalog.machine.NodeState(node.GetId())],
+			Gossip: gossip[node.GetId()], Reachable: answers[i] != nil, Version: answers[i].GetVersion(), Zone: node.GetZone(),
+			FeatureLevel: cmp.Or(levels[node.GetId()], node.GetFeatureLevel()),
+			Space:        answers[i].GetSpace(), Memory: answers[i].GetMemory(), Notifications: answers[i].GetNotifications(), Alarms: answers[i].GetAlarms(), HttpAddress: answers[i].GetHttpAddress(), State: nodeStates[n.catalog.machine.NodeState(node.GetId())],
 		}
 		if answers[i] != nil && answers[i].ClockOffsetNanos != nil {
 			st.ClockOffset = durationpb.New(time.Duration(answers[i].GetClockOffsetNanos()))

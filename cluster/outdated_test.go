@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -17,7 +18,7 @@ import (
 
 // nodeAtLevel returns a node without groups, whose catalog has the nodes a to d at a feature level, and a function that applies a command.
 func nodeAtLevel(t *testing.T, level uint32) (*Node, func(*statev1.Command) *refusal.Error) {
-	n := &Node{}
+	n := &Node{log: slog.New(slog.DiscardHandler)}
 	n.catalog = &catalogReplica{node: n, machine: catalog.New()}
 	apply := func(cmd *statev1.Command) *refusal.Error {
 		t.Helper()
@@ -36,7 +37,7 @@ func nodeAtLevel(t *testing.T, level uint32) (*Node, func(*statev1.Command) *ref
 		Placements: []*statev1.ShardPlacement{{Shard: 1, Replicas: []string{"a"}}}, Slots: []*statev1.SlotRange{{Last: 16383, Shard: 1}},
 	}
 	for _, id := range []string{"a", "b", "c", "d"} {
-		form.Nodes = append(form.Nodes, &statev1.Node{Id: id, FeatureLevel: level})
+		form.Nodes = append(form.Nodes, &statev1.Node{Id: id, Name: id, FeatureLevel: level})
 	}
 	if err := apply(&statev1.Command{Kind: &statev1.Command_FormCluster{FormCluster: form}}); err != nil {
 		t.Fatal(err)
@@ -61,7 +62,7 @@ func TestAMajorityOfTheVotersOpensOldData(t *testing.T) {
 		}
 		start("a")
 		start("d") // has no vote
-		if err := n.CheckLevel(); refusal.ReasonOf(err) != typesv1.Reason_REASON_UNAVAILABLE {
+		if err := n.CheckLevel(); refusal.ReasonOf(err) != typesv1.Reason_REASON_UNAVAILABLE || !strings.Contains(err.Error(), "start b, c,") {
 			t.Errorf("level %d, with one of three voters: %v", level, err)
 		}
 		start("b")
@@ -74,6 +75,14 @@ func TestAMajorityOfTheVotersOpensOldData(t *testing.T) {
 		if apply(raiseCommand("", feature.Newest)) == nil {
 			t.Errorf("level %d: the upgrade was finished without the third voter", level)
 		}
+	}
+}
+
+// Nodes of the last release know the oldest level, but may hold the upgrade to it.
+func TestNodesOfTheLastReleaseDoNotOpenOldData(t *testing.T) {
+	nodes := []*statev1.Node{{Id: "a", FeatureLevel: feature.Newest}, {Id: "b", FeatureLevel: feature.Oldest}, {Id: "c", FeatureLevel: feature.Oldest}}
+	if cmds := commandsForOldestLevel(nodes, []string{"a", "b", "c"}); len(cmds) > 0 {
+		t.Errorf("one node of this release proposes %v", cmds)
 	}
 }
 

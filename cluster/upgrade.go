@@ -2,12 +2,15 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -44,7 +47,7 @@ func (c *catalogReplica) raiseLoop(ctx context.Context) {
 
 // mayRaise reports whether every node of the cluster knows the level of this build.
 func (c *catalogReplica) mayRaise(cluster catalog.Cluster) bool {
-	isBehind := func(node *statev1.Node) bool { return node.GetFeatureLevel() < feature.Newest }
+	isBehind := func(node *statev1.Node) bool { return !runsThisRelease(node) }
 	return cluster.ID != "" && cluster.FeatureLevel < feature.Newest && !slices.ContainsFunc(c.machine.Nodes(), isBehind)
 }
 
@@ -70,6 +73,9 @@ func (n *Node) FinishUpgrade(ctx context.Context, _ *spexv1.FinishUpgradeRequest
 		return nil, err
 	}
 	res, err := n.catalog.raise(ctx, "")
+	if refused, ok := errors.AsType[*refusal.Error](err); ok && refused.Reason == typesv1.Reason_REASON_FEATURE_LEVEL {
+		return nil, refusal.Errorf(refused.Reason, "%s, or if it is lost for good, run `spex cluster remove`", refused.Message)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -116,6 +116,32 @@ func TestReleasedClusterUpgradesWithAllNodesStopped(t *testing.T) {
 	}
 }
 
+// TestReleasedClusterKeepsItsHeldUpgrade: the last release holds its own upgrade from v0.7.0. This build must not finish that by its start.
+func TestReleasedClusterKeepsItsHeldUpgrade(t *testing.T) {
+	t.Parallel()
+	old, last := earlierProgram(t, "cc2fa10"), releasedProgram(t)
+	s := newServers(t, 3, "--shards", "1")
+	s.commands = old
+	s.startRelease(old)
+	held := s.featureLevel()
+	for _, nd := range s.nodes {
+		nd.env = []string{holdUpgrades}
+		s.replaceProgram(nd, last)
+	}
+	tried := s.nodes[2]
+	s.terminate(tried, time.Minute)
+	s.wantRefusedStart(tried, "spex cluster upgrade --finish")
+	if level := s.featureLevel(); level != held {
+		t.Fatalf("the level has changed from %d to %d", held, level)
+	}
+
+	s.commands = last
+	s.spex("cluster", "upgrade", "--finish")
+	s.start(tried)
+	s.awaitReady(tried, 2*time.Minute)
+	s.awaitAgreement(time.Minute)
+}
+
 // wantRefusedStart starts this build on a stopped node. It must end by itself with a failure, and print the words.
 func (s *servers) wantRefusedStart(nd *node, words string) {
 	s.t.Helper()

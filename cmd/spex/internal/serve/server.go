@@ -102,8 +102,8 @@ items of a list. Give all nodes the same --timing, --stabilise and --moves.
 When the node is ready for clients, it prints one line to stdout. On SIGTERM it
 transfers its leaderships to other nodes and stops within 10 seconds, or 21 with
 --timing wan. --stop-delay adds to that time. SIGHUP reloads the TLS files, but stops a
-node that has none. The exit status is 3 when the storage has failed: find out why
-before you start the node again.`,
+node that has none. The exit status is 3 when the node cannot go on, as when the storage
+has failed: read why in its log before you start the node again.`,
 		Example: `  spex server --name n1 --data-dir /var/lib/spex --listen 10.0.0.1:7301 \
       --peer-listen 10.0.0.1:7501 --gossip 10.0.0.1:7401 \
       --join 10.0.0.2:7401,10.0.0.3:7401 --expect 3`,
