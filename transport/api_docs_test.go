@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/spexio/spex/internal/node/api"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -41,8 +42,8 @@ func TestPageNamesEveryReasonWithItsCode(t *testing.T) {
 		}
 		var listed codes.Code
 		row := rows[strings.TrimPrefix(name, "REASON_")]
-		if err := listed.UnmarshalJSON([]byte(fmt.Sprintf("%q", row))); err != nil || listed != CodeOf(typesv1.Reason(n)) {
-			t.Errorf("%s is listed with %q, and travels as %v", name, row, CodeOf(typesv1.Reason(n)))
+		if err := listed.UnmarshalJSON([]byte(fmt.Sprintf("%q", row))); err != nil || listed != api.CodeOf(typesv1.Reason(n)) {
+			t.Errorf("%s is listed with %q, and travels as %v", name, row, api.CodeOf(typesv1.Reason(n)))
 		}
 		delete(rows, strings.TrimPrefix(name, "REASON_"))
 	}

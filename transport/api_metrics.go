@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc/codes"
 
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/batch"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -109,7 +110,7 @@ func (m *apiMetrics) observeSteps(steps []*batch.Step, took time.Duration) {
 	for _, s := range steps {
 		code := codes.OK
 		if s.Err != nil {
-			code = CodeOf(s.Err.GetReason())
+			code = api.CodeOf(s.Err.GetReason())
 		}
 		m.observe(spexv1.InstanceService_Transition_FullMethodName, code, took)
 	}

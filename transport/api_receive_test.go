@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/allocated"
 	"github.com/spexio/spex/internal/wire/frames"
@@ -43,7 +44,7 @@ func exchange(t *testing.T, h *apiHarness, method string, data []byte) error {
 	}
 	for _, a := range answer.GetAnswers() {
 		if d := a.GetError(); d != nil {
-			return status.Error(CodeOf(d.GetReason()), d.GetMessage())
+			return status.Error(api.CodeOf(d.GetReason()), d.GetMessage())
 		}
 	}
 	return errors.New("the request was taken")

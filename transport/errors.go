@@ -13,10 +13,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// CodeOf returns the gRPC code for errors with this reason. For a reason that this release does not
-// know it returns codes.Internal.
-func CodeOf(reason typesv1.Reason) codes.Code { return api.CodeOf(reason) }
-
 // StatusFromError returns err in the form that a gRPC handler returns: a status with a
 // typesv1.ErrorDetail. Its code follows from the reason of the *refusal.Error in err's chain. An
 // expired or cancelled context becomes DeadlineExceeded or Canceled with REASON_UNAVAILABLE; any
@@ -29,7 +25,7 @@ func StatusFromError(err error) error {
 	var e *refusal.Error
 	if errors.As(err, &e) && e != nil {
 		// If err wraps e, the message of err says more than that of e.
-		return withDetail(CodeOf(e.Reason), e, err.Error())
+		return withDetail(api.CodeOf(e.Reason), e, err.Error())
 	}
 	st, isStatus := status.FromError(err)
 	switch {

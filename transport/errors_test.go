@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -27,7 +28,7 @@ func TestErrorsSurviveTheWire(t *testing.T) {
 			NotApplied:    rapid.Bool().Draw(t, "not applied"),
 		}
 		sent := StatusFromError(in)
-		if got, want := status.Code(sent), CodeOf(in.Reason); got != want {
+		if got, want := status.Code(sent), api.CodeOf(in.Reason); got != want {
 			t.Fatalf("code %s, want %s", got, want)
 		}
 		// The client decodes the error from the encoded status.

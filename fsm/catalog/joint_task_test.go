@@ -1,4 +1,4 @@
-package api
+package catalog
 
 import (
 	"fmt"
@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -31,10 +30,10 @@ func TestJudgeTogether(t *testing.T) {
 	}
 	cFrom := func(state string) model.Transition { return model.Transition{From: state, Action: "c", To: "3"} }
 	harmless := []model.Transition{{From: "2", Action: "b", To: "end"}, {From: "1x", Action: "b", To: "end"}, {From: "2", Action: "c", To: "end"}}
-	task := catalog.JointTask{ModelVersion: 4, PendingVersion: 7, Pending: harmless, Next: []model.Transition{
+	task := JointTask{ModelVersion: 4, PendingVersion: 7, Pending: harmless, Next: []model.Transition{
 		cFrom("1"), {From: "3", Action: "evil", To: "3"}, cFrom("1x"), cFrom("1y"), {From: "1y", Action: "b", To: "end"},
 	}}
-	got := JudgeTogether(task, func() bool { return false }, model.NewChecker(s, list))
+	got := task.Judge(func() bool { return false }, model.NewChecker(s, list))
 	const stillEquivalent, notEquivalent = typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
 	wantVerdicts := []typesv1.Verdict{stillEquivalent, notEquivalent, stillEquivalent, notEquivalent, stillEquivalent}
 	wantVersions := []uint64{7, 8, 8, 9, 9}
@@ -57,7 +56,7 @@ func TestJudgeTogether(t *testing.T) {
 
 // copies returns a task whose last deviation violates the specification together with all n pending ones: each
 // copy of a state needs its own deviation.
-func copies(t *testing.T, n int) (catalog.JointTask, *model.Checker) {
+func copies(t *testing.T, n int) (JointTask, *model.Checker) {
 	def := &typesv1.Specification{Name: "b2", InitialState: "0", Transitions: []*typesv1.Transition{
 		{From: "0", Action: "a", To: "1"}, {From: "0", Action: "a", To: "2"}, {From: "1", Action: "b", To: "3"}, {From: "2", Action: "b", To: "3"}, {From: "2", Action: "c", To: "3"},
 	}}
@@ -66,7 +65,7 @@ func copies(t *testing.T, n int) (catalog.JointTask, *model.Checker) {
 		t.Fatal(err)
 	}
 	list := []model.Transition{model.Init("0"), {From: "0", Action: "a", To: "2"}, {From: "2", Action: "b", To: "3"}, {From: "2", Action: "c", To: "3"}}
-	task := catalog.JointTask{ModelVersion: 1}
+	task := JointTask{ModelVersion: 1}
 	for i := range n + 1 {
 		state := fmt.Sprintf("1x%04d", i)
 		list = append(list, model.Transition{From: "0", Action: "a", To: state}, model.Transition{From: state, Action: "b", To: "3"})
@@ -81,7 +80,7 @@ func TestTooManyCulprits(t *testing.T) {
 		task, checker := copies(t, c.pending)
 		task.Pending, task.Next = task.Next[:c.pending], task.Next[c.pending:]
 		asked := 0
-		got := JudgeTogether(task, func() bool { asked++; return false }, checker)
+		got := task.Judge(func() bool { asked++; return false }, checker)
 		if len(got) != 1 || !got[0].GetJoint() || len(got[0].GetWith()) != c.with || got[0].GetExplanation() == "" {
 			t.Errorf("%d pending: %v", c.pending, got)
 		}
@@ -96,13 +95,13 @@ func TestJointJudgementsAreStopped(t *testing.T) {
 	task, checker := copies(t, 9)
 	task.Next = append(task.Next, model.Transition{From: "3", Action: "evil", To: "3"})
 	all := 0
-	want := JudgeTogether(task, func() bool { all++; return false }, checker)
+	want := task.Judge(func() bool { all++; return false }, checker)
 	if len(want) != len(task.Next) {
 		t.Fatalf("%d judgements", len(want))
 	}
 	for at := range all {
 		asked := 0
-		got := JudgeTogether(task, func() bool { asked++; return asked > at }, checker)
+		got := task.Judge(func() bool { asked++; return asked > at }, checker)
 		if asked > at+2 {
 			t.Fatalf("it asked %d times after it was stopped", asked-at)
 		}

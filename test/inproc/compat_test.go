@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/transport"
 )
 
 // Both managers give the same answers: every case of TestCompatibility runs on a cluster, in
@@ -140,7 +140,7 @@ func (b *bench) get(id string) *spexv1.Instance {
 func (b *bench) wantReason(err error, want typesv1.Reason) {
 	b.Helper()
 	var e *client.Error
-	if !errors.As(err, &e) || e.Reason != want || e.Code != transport.CodeOf(want) {
+	if !errors.As(err, &e) || e.Reason != want || e.Code != api.CodeOf(want) {
 		b.Fatalf("error %v, want %s", err, want)
 	}
 }

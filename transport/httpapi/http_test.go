@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -91,7 +92,7 @@ func TestReasonsHaveTheirStatus(t *testing.T) {
 		})
 		a := h.do("GET", "/v1/namespaces/default/instances/x", "")
 		st := a.refused(t)
-		code := transport.CodeOf(typesv1.Reason(n))
+		code := api.CodeOf(typesv1.Reason(n))
 		want, ok := httpOf[code]
 		if !ok {
 			t.Errorf("%s: no status for %v in this table", name, code)

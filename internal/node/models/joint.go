@@ -51,7 +51,7 @@ func (c *Joint) JudgeTogether(ctx context.Context, m catalog.ModelStatus) (more 
 	}
 	var judged []*typesv1.JointJudgement // owned by the computation until it has ended
 	err = c.Compute(ctx, jointKey{m.Key, task.ModelVersion, task.PendingVersion}, m.Key, func() {
-		judged = api.JudgeTogether(task, func() bool { return ctx.Err() != nil }, checker)
+		judged = task.Judge(func() bool { return ctx.Err() != nil }, checker)
 	})
 	if err != nil {
 		return false, err
