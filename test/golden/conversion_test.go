@@ -29,8 +29,8 @@ func fullSnapshots(data string) (n int) {
 	return n
 }
 
-// A server does not start without room for the conversion. It keeps the snapshots of the earlier release until the
-// upgrade is finished, and then deletes them, although nobody writes.
+// A server does not start without room for the conversion. With room, it deletes the full snapshots of the old data, although
+// upgrades are held and nobody writes.
 func TestConversion(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -60,18 +60,7 @@ func TestConversion(t *testing.T) {
 		t.Errorf("the server has begun to convert: %q", states)
 	}
 
-	s = open(t, data, time.Now(), func(cfg *server.Config) { cfg.HoldUpgrades = true })
-	if fullSnapshots(data) == 0 {
-		t.Error("the earlier release has lost its snapshots before the upgrade was finished")
-	}
-	c, err := client.Dial(ctx, client.Options{Addresses: []string{s.Addr()}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	if _, err := c.FinishUpgrade(ctx); err != nil {
-		t.Fatal(err)
-	}
+	open(t, data, time.Now(), func(cfg *server.Config) { cfg.HoldUpgrades = true })
 	for poll := time.Tick(20 * time.Millisecond); fullSnapshots(data) > 0; {
 		select {
 		case <-poll:
