@@ -20,7 +20,7 @@ func NewCluster(clusterName string, o Outcome) (*statev1.FormCluster, error) {
 		node := m.Node()
 		node.Zone = m.Zone
 		form.Nodes = append(form.Nodes, node)
-		form.FeatureLevel = min(form.FeatureLevel, m.FeatureLevel)
+		form.FeatureLevel = min(form.FeatureLevel, max(m.FeatureLevel, feature.Oldest)) // gossip may not know the member yet
 	}
 	placement, err := plan.FirstShards(planNodes(o.Members), int(o.Shards), int(o.Replicas))
 	if err != nil {
