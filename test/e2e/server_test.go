@@ -246,6 +246,7 @@ func TestDemoNotifiesOfABugThatIsBack(t *testing.T) {
 	defer receiver.Close()
 	addr, deviations := freePorts(t, 1)[0], make(chan string, 1)
 	cmd := exec.Command(binary, "dev", "--demo", "--demo-for", "2m", "--nodes", "1", "--listen", addr, "--http-listen", "", "--notify-url", receiver.URL)
+	cmd.Stderr = t.Output()
 	dev := launch.StartFor(t, cmd, launch.Options{Line: func(line string) {
 		if strings.Contains(line, "  forbidden") {
 			offer(deviations)(line)

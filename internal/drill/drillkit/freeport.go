@@ -1,40 +1,45 @@
 package drillkit
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"os"
+	"runtime"
+	"strconv"
 	"sync"
 )
 
 // This file finds addresses for servers that a program starts as processes of their own.
 
+// The ports lie below those that systems choose for port 0 and for outgoing connections, so that neither can take one before its server.
+const firstPort, endPort = 10_000, 32_768
+
 var (
-	mu sync.Mutex // guards given
-	// given has each address that this process got. The server of such an address may be down for a while.
-	given = map[string]bool{}
+	mu sync.Mutex // guards tried
+	// tried counts the ports that this process has tried. None is tried twice, since its server may be down for a while.
+	tried int
 )
 
 // FreeAddresses returns n addresses on the loopback interface that nobody uses. They stay free until a server takes them, also while it
-// restarts: this process has a loopback address of its own. Each outgoing connection of the machine takes a port of 127.0.0.1 from the
-// range in which the system also finds free ones, and so could take a port of 127.0.0.1 first.
+// restarts: on Linux, this process has a loopback address of its own. Elsewhere, each process begins at another port.
 func FreeAddresses(n int) ([]string, error) {
 	mu.Lock()
 	defer mu.Unlock()
-	host := own(os.Getpid())
+	host := shared
+	if runtime.GOOS == "linux" { // only Linux has all of 127.0.0.0/8 without further settings
+		host = own(os.Getpid())
+	}
 	var addrs []string
-	for len(addrs) < n {
-		l, err := net.Listen("tcp", host+":0")
-		if err != nil && host != shared {
-			host = shared // only Linux has all of 127.0.0.0/8 without further settings
-			continue
+	var busy error
+	for ; len(addrs) < n; tried++ {
+		if tried == endPort-firstPort {
+			return nil, errors.Join(fmt.Errorf("no port of %s from %d to %d is left", host, firstPort, endPort-1), busy)
 		}
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close() // after all n, so that they differ
-		if addr := l.Addr().String(); !given[addr] {
-			given[addr] = true
+		addr := net.JoinHostPort(host, strconv.Itoa(firstPort+(os.Getpid()%1000*997+tried)%(endPort-firstPort)))
+		var l net.Listener
+		if l, busy = net.Listen("tcp", addr); busy == nil {
+			_ = l.Close() // it has accepted nothing
 			addrs = append(addrs, addr)
 		}
 	}

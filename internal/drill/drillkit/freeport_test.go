@@ -2,13 +2,14 @@ package drillkit
 
 import (
 	"net"
+	"net/netip"
 	"os"
 	"runtime"
 	"testing"
 )
 
 func TestAddresses(t *testing.T) {
-	t.Cleanup(func() { clear(given) }) // or a run with -count uses up all ports
+	t.Cleanup(func() { tried = 0 }) // or a run with -count uses up all ports
 	seen := map[string]bool{}
 	for range 20 {
 		addrs, err := FreeAddresses(10)
@@ -20,6 +21,9 @@ func TestAddresses(t *testing.T) {
 				t.Errorf("%s was given twice", addr)
 			}
 			seen[addr] = true
+			if netip.MustParseAddrPort(addr).Port() >= 32768 {
+				t.Errorf("a server that listens at port 0 can take %s", addr)
+			}
 			l, err := net.Listen("tcp", addr)
 			if err != nil {
 				t.Error(err)
