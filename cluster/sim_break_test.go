@@ -184,6 +184,7 @@ func (w *world) placing(ctx context.Context, p *worldProc, term uint64) {
 // TestSimulationSeesBreaks breaks one promise after the other. The check for that promise
 // must fail within 300 schedules.
 func TestSimulationSeesBreaks(t *testing.T) {
+	long.InGate(t)
 	for _, c := range []struct {
 		breaks simBreak
 		seen   string // the failure contains one of these, separated by |

@@ -87,6 +87,7 @@ func (q sortedSearch) allPages(t *rapid.T, s *Shard, limit int) (got siftedList)
 
 // TestSortedSearchesAgreeWithSingleReads: what one search has learned about the store misleads no other, and outlasts no change.
 func TestSortedSearchesAgreeWithSingleReads(t *testing.T) {
+	long.InGate(t)
 	customers, tests := []string{"ann", "cy", "nobody"}, map[string][]sieve.Test{}
 	for _, name := range customers {
 		tests[name] = []sieve.Test{{Key: "customer", Passes: func(value string, present bool) bool { return !present || value == name }}}

@@ -50,7 +50,8 @@ func TestALongLife(t *testing.T) {
 	if err != nil {
 		t.Fatalf("SPEX_TEST_LIFETIME: %v", err)
 	}
-	lives, end := long.Pick[uint64](3, 16), time.Now().Add(lifetime)
+	const fewLives = 3 // with the default seed, these lives meet all cases
+	lives, end := long.Pick(long.PickForGate[uint64](1, fewLives), 16), time.Now().Add(lifetime)
 	seen, lived := map[string]int{}, uint64(0)
 	for n := seed.First(); n < seed.First()+lives || time.Now().Before(end); n++ {
 		before := lived
@@ -72,7 +73,7 @@ func TestALongLife(t *testing.T) {
 		}
 	}
 	t.Logf("%d lives have met %v", lived, seen)
-	if t.Failed() || lived < lives || !seed.IsDefault() {
+	if t.Failed() || lived < max(lives, fewLives) || !seed.IsDefault() {
 		return
 	}
 	kinds := new(statev1.Command).ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()

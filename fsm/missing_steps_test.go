@@ -316,6 +316,7 @@ func TestAMissingStepExplainsAForgottenStepDuringAFlood(t *testing.T) {
 
 // At some lengths, the history begins right after a saved state, so that a replay of all kept steps is possible.
 func TestAMissingStepExplainsAFindingAtEveryDistance(t *testing.T) {
+	long.InGate(t)
 	findings := []struct{ name, steps, missing string }{
 		{"a step", "; close t=20s", "pay"},
 		{"a rule", "; credit n=1 t=20s", "charge"},

@@ -18,6 +18,7 @@ import (
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -32,6 +33,7 @@ var release = flag.Bool("release", false, "write the states that this build come
 // TestEntriesOfLevel1 compares the machines with those of feature level 1. During an upgrade of a cluster,
 // nodes of both builds apply the same entries, and after it a log may still begin with entries of level 1.
 func TestEntriesOfLevel1(t *testing.T) {
+	long.InGate(t)
 	var got strings.Builder
 	for seed := range uint64(12) {
 		fmt.Fprintf(&got, "shard %d%s\n", seed, newOldShard(t, seed, 1, nil).run())

@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -292,6 +293,7 @@ func TestALaterMarkLeavesTheTimeoutOfAnEarlierStay(t *testing.T) {
 }
 
 func TestAMissingStepTakesItsPlaceAtEveryAge(t *testing.T) {
+	long.InGate(t)
 	for age := range 2 * judge.MaxSavedApart {
 		r := newRental(t, "plan", feature.AfterAllInReach)
 		r.play("begin" + inOrder + strings.Repeat("; charge t=8s", judge.MaxReplayed-8+age))

@@ -527,6 +527,7 @@ func (a *account) lastSeq() uint64 {
 }
 
 func TestAStepInOrderNeedsOnlyTheHead(t *testing.T) {
+	long.InGate(t)
 	const turns = 96
 	for name, tt := range map[string]struct{ earlier, turn string }{
 		"one process":                {turn: deposit},
@@ -905,6 +906,7 @@ func (c *crowd) check(s *Shard, all []Candidate) {
 // TestListsAgreeWithSingleReads: whichever index a list takes, and wherever the records are, its pages have exactly the selected
 // instances in their order.
 func TestListsAgreeWithSingleReads(t *testing.T) {
+	long.InGate(t)
 	long.Checks(t, 20)
 	rapid.Check(t, func(rt *rapid.T) {
 		c := newCrowd(t, rt)
@@ -924,6 +926,7 @@ func TestListsAgreeWithSingleReads(t *testing.T) {
 // TestANarrowedShardHasOnlyItsSlots: the records of other slots are gone at once, and their keys after the sweep, which a restart
 // may interrupt.
 func TestANarrowedShardHasOnlyItsSlots(t *testing.T) {
+	long.InGate(t)
 	long.Checks(t, 10)
 	rapid.Check(t, func(rt *rapid.T) {
 		c := newCrowd(t, rt)
@@ -979,6 +982,7 @@ func identifiersIn(t *testing.T, store kv.Reader) map[machine.Key]int {
 
 // TestSortedChangesServeLaterSearches: repeated searches stop walking through the changed records, and find what changes after the sort.
 func TestSortedChangesServeLaterSearches(t *testing.T) {
+	long.InGate(t)
 	long.Checks(t, 4)
 	rapid.Check(t, func(rt *rapid.T) {
 		c := newCrowd(t, rt)

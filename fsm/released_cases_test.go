@@ -84,7 +84,7 @@ func isAwaited(mark *statev1.MissingStep) bool { return mark.GetHeldFor() }
 func hasValues(d *typesv1.PossibleDeviation) bool { return len(d.GetFindings()) > 0 }
 
 func TestReleasedEntriesHaveTheRareCases(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	r, err := tape.Load(fmt.Sprintf("testdata/released/level-%d.gob.gz", feature.Released))
 	if err != nil {
 		t.Fatal(err)

@@ -35,7 +35,7 @@ func TestReleasedEntriesReachTheSameStates(t *testing.T) {
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".gob.gz"), func(t *testing.T) {
 			if filepath.Base(file) != fmt.Sprintf("level-%d.gob.gz", feature.Released) {
-				long.Only(t)
+				long.InGate(t)
 			}
 			r, err := tape.Load(file)
 			if err != nil {
@@ -43,6 +43,9 @@ func TestReleasedEntriesReachTheSameStates(t *testing.T) {
 			}
 			entries, failed := 0, 0
 			for i, tp := range r.Tapes {
+				if i%long.PickForGate(10, 1) != 0 {
+					continue
+				}
 				entries += len(tp.Entries)
 				if err := play(t, tp); err != nil {
 					t.Errorf("release %s, tape %d, from its test %s: %v", r.Release, i, tp.Test, err)

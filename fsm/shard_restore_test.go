@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/reports"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -140,6 +141,7 @@ func TestARecoveryIsARestore(t *testing.T) {
 }
 
 func TestARecoveryMarksInBoundedEntries(t *testing.T) {
+	long.InGate(t)
 	const instances = 2*maxRecoverRecords + 7
 	begin := func(r *rental, i int) {
 		r.apply(timedLine(args{Scenario: &scenario{T: t, Now: r.now}, Words: []string{"init", fmt.Sprint(i), "rental:1", "t=1s"}}, r.shard))

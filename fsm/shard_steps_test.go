@@ -274,6 +274,7 @@ func TestRefusalsOfADrillAreItsOwn(t *testing.T) {
 }
 
 func TestRefusalsFillNoMemory(t *testing.T) {
+	long.InGate(t)
 	steps := long.Pick(5*ledger.MaxNamed+50, 12*ledger.MaxNamed) // more than either limit
 	for name, vary := range map[string]func(i int, cmd *statev1.Command){
 		"identifiers":    func(int, *statev1.Command) {},

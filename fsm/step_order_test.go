@@ -579,8 +579,8 @@ func TestABusyWalletIsJudgedByWhatItDid(t *testing.T) {
 		{"sums", coveredWallet, busy.Traffic{Steps: 200, PerSecond: 200, Writers: 8, Lag: 10 * ms}, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if tt.traffic.Gathering > 0 && tt.name != "late steps that overlap for ever" {
-				long.Only(t)
+			if tt.name != "true times" && tt.name != "wrong balances" {
+				long.InGate(t)
 			}
 			for n := range seed.Range(long.Pick(1, 10)) {
 				var steps []busy.Step
@@ -598,6 +598,7 @@ func TestABusyWalletIsJudgedByWhatItDid(t *testing.T) {
 
 // In this traffic, a long search proves the second lost update. Two steps later, a short search goes back to it, and gives up.
 func TestASearchThatGivesUpKeepsTheBetterOrder(t *testing.T) {
+	long.InGate(t)
 	var steps []busy.Step
 	w := playTraffic(t, busy.Balances, func(began time.Time) []busy.Step {
 		steps = busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8, Lag: 10 * time.Millisecond, LostEvery: 99}.Draw(113008, began)
@@ -617,6 +618,7 @@ func TestASearchThatGivesUpKeepsTheBetterOrder(t *testing.T) {
 //	deposit  55600: 99043100 -> 99098700
 //	deposit  64000: 99098700 -> 99162700
 func TestALostUpdateThatAnotherOrderExplainsIsOnlyPossible(t *testing.T) {
+	long.InGate(t)
 	for _, tt := range []struct {
 		name     string
 		steps    int
@@ -641,7 +643,7 @@ func TestALostUpdateThatAnotherOrderExplainsIsOnlyPossible(t *testing.T) {
 
 // In this traffic, a fault is among the first of the recent steps, and the step that explains it is no longer among them.
 func TestAnEarlyRivalKeepsAFaultOpen(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	traffic := busy.Traffic{Steps: 300, PerSecond: 300, Writers: 16, Lag: 50 * time.Millisecond, Gathering: 400 * time.Millisecond}
 	w := playTraffic(t, busy.Balances, func(began time.Time) []busy.Step { return traffic.Draw(47000000, began) })
 	if got := w.outcome(); got.Findings > 0 {

@@ -60,6 +60,7 @@ func checkPlacement(p Placement, members []string, shards, replicas int) error {
 // TestPlaceEveryRange samples the combinations: every number of members with two of the
 // numbers of shards, and small numbers of members and the largest one with all of them.
 func TestPlaceEveryRange(t *testing.T) {
+	long.InGate(t)
 	shardCounts := []int{1, 2, 3, 5, 7, 16, 17, 31, 64, 199, 200, 201, 256, 271, 1023, 1024}
 	worst := 0
 	for n := 1; n <= MaxMembers; n++ {

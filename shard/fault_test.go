@@ -12,6 +12,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/internal/wire/refusal"
 )
@@ -189,7 +190,7 @@ func (f *faults) check(final []string) {
 }
 
 func TestLinearizableUnderFaults(t *testing.T) {
-	for seed := range seed.Range(6) {
+	for seed := range seed.Range(long.PickForGate(2, 6)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				c := newFormed(t, smallSnapshots, "a", "b", "c")

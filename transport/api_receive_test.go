@@ -17,6 +17,7 @@ import (
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/allocated"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/wire/frames"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -162,6 +163,7 @@ func TestAStreamBeginsNoMoreCallsThanItHasRoomFor(t *testing.T) {
 }
 
 func TestAStreamStopsForAClientThatReadsNoAnswers(t *testing.T) {
+	long.InGate(t)
 	const calls = 200_000
 	synctest.Test(t, func(t *testing.T) {
 		s := &apiServer{opts: APIOptions{}.withDefaults()}

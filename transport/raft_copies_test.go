@@ -80,6 +80,7 @@ func wantAll(t *testing.T, groups int, sent <-chan error) {
 // All groups of the node share one limit. No timeout depends on how long a copy takes because of
 // it, nor on how many copies there are.
 func TestCopyRate(t *testing.T) {
+	long.InGate(t)
 	const mib = 1 << 20
 	for _, tt := range []struct {
 		name            string

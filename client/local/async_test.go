@@ -60,6 +60,7 @@ func (o *outages) Close() error { return nil }
 // step is stored once, in order, with the time at which it happened. That includes steps
 // that were stored while their answers were lost.
 func TestAsyncDirOutlivesOutages(t *testing.T) {
+	long.InGate(t)
 	for _, tt := range []struct {
 		name     string
 		outage   time.Duration

@@ -105,6 +105,7 @@ func TestAPlantedCauseStandsFirst(t *testing.T) {
 }
 
 func TestNoCauseIsMadeUp(t *testing.T) {
+	long.InGate(t)
 	claims := 0
 	for seed := range uint64(20) {
 		resp := diagnosePlanted(t, seed, func(plantedOrder) bool { return true })

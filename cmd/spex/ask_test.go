@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -14,6 +15,7 @@ import (
 // TestDeletingASpecificationAsksPeople: the command asks for confirmation at a terminal, and does not
 // ask a script.
 func TestDeletingASpecificationAsksPeople(t *testing.T) {
+	long.InGate(t)
 	t.Chdir("testdata/files")
 	for _, tc := range []struct {
 		name, answer string

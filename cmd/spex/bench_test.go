@@ -13,6 +13,7 @@ import (
 )
 
 func TestBench(t *testing.T) {
+	long.InGate(t)
 	sh := newShell(startServer(t))
 	count := func(what string) int {
 		var list []any
@@ -61,7 +62,7 @@ func TestBench(t *testing.T) {
 
 // Over each protocol, a server stores exactly the steps that bench counts, and finds them correct.
 func TestBenchOverEveryProtocol(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	s := startServer(t)
 	sh := newShell(s)
 	for _, protocol := range []string{"client", "grpc", "http --http-addr " + s.HTTPAddr()} {
@@ -127,6 +128,7 @@ func TestBenchSendsLateSteps(t *testing.T) {
 }
 
 func TestBenchSendsTraces(t *testing.T) {
+	long.InGate(t)
 	for _, mode := range []string{"calls", "batch", "stream"} {
 		s := session{t, newShell(startServer(t))}
 		s.says("bench --keep --workload orders --concurrency 1 --duration 3s --traces --mode "+mode, 0, "errors 0")

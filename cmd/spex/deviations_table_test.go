@@ -345,6 +345,7 @@ var events = map[string]func(d *depot){
 // TestEveryDeviationOnEverySurfaceThroughEveryEvent: each kind happens and is marked as fixed. It stays so through an event, and
 // comes back after it.
 func TestEveryDeviationOnEverySurfaceThroughEveryEvent(t *testing.T) {
+	long.InGate(t)
 	for name, happen := range events {
 		t.Run(name, func(t *testing.T) {
 			nodes := 1

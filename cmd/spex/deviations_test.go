@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -54,6 +55,7 @@ func serverWithOrders(t *testing.T) *server.Server {
 // TestFailOnDeviationBeyondTheAnswer: the command fails when the server left deviations out of its
 // answer, even if a review has rejected all those that it returned.
 func TestFailOnDeviationBeyondTheAnswer(t *testing.T) {
+	long.InGate(t)
 	s := serverWithOrders(t)
 	var deviations []*spexv1.DeviationInfo
 	rejected := &spexv1.DeviationInfo{Spec: "order", SpecVersion: 1, Count: 1, Rejection: &spexv1.Rejection{Owner: "shop", Reason: "a bug"}}

@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/transport"
 )
@@ -76,6 +77,7 @@ func (s alarms) file() string {
 }
 
 func TestAFalseAlarmCostsOneCommand(t *testing.T) {
+	long.InGate(t)
 	const parts = `parts:
   - {name: invoice, transitions: [[due, pay, paid]]}  # seen 60 times
   - name: parcel
@@ -122,6 +124,7 @@ func TestAFalseAlarmCostsOneCommand(t *testing.T) {
 }
 
 func TestAFalseAlarmRaisesItsTimeLimit(t *testing.T) {
+	long.InGate(t)
 	const deadline = "  - {name: soon, action: paid, expect: sent, within: 1h}\n"
 	server := startServer(t)
 	for _, c := range []struct{ name, limit, flags, written string }{

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/ledger"
 )
 
@@ -29,6 +30,7 @@ func presentSession(t *testing.T) session {
 }
 
 func TestCommandsShowRules(t *testing.T) {
+	long.InGate(t)
 	sh := presentSession(t).sh
 	for name, test := range map[string]func(session){"steps": ruleSession, "replay": replayRulesSession, "end of a log": logEndSession} {
 		t.Run(name, func(t *testing.T) {
@@ -140,6 +142,7 @@ func TestNamespacesWarnsOfStepsWithoutASpecification(t *testing.T) {
 }
 
 func TestADeviationSaysWhenItShowsOnlyExamples(t *testing.T) {
+	long.InGate(t)
 	s := hireSession(t, "")
 	const id = "5295639466"
 	for i := range 30 {

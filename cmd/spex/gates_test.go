@@ -162,6 +162,7 @@ steps:
 var gatesPlay = flag.String("gates.play", "", "makes TestEveryGateInEverySituation the command of spex dev that plays this situation")
 
 func TestEveryGateInEverySituation(t *testing.T) {
+	long.InGate(t)
 	if *gatesPlay != "" {
 		situations[*gatesPlay].playAt(t, os.Getenv("SPEX_ADDR"))
 		return

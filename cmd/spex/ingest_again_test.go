@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"testing"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // againSession reads a log with every kind of deviation several times.
@@ -67,6 +69,7 @@ func erasedSession(s session, more string) {
 }
 
 func TestReadingAgain(t *testing.T) {
+	long.InGate(t)
 	sh := presentSession(t).sh
 	for name, test := range map[string]func(session){
 		"counts":          againSession,

@@ -291,6 +291,7 @@ func (r deliveryRun) parcelsWhere(condition string) map[string]bool {
 // TestDeliveryAccusesNobody delivers random lives in several ways. No correct parcel is accused. A faulty one is, unless one of two limits
 // of the manual applies, and Spex names it.
 func TestDeliveryAccusesNobody(t *testing.T) {
+	long.InGate(t)
 	deliveries := map[string]func(deliveryRun){
 		"sorted": deliveryRun.asSortedFile, "webhooks": deliveryRun.asWebhooks, "files": deliveryRun.asFiles, "topics": deliveryRun.asTopics,
 	}
@@ -308,7 +309,7 @@ func TestDeliveryAccusesNobody(t *testing.T) {
 		for d, delivery := range slices.Sorted(maps.Keys(deliveries)) {
 			t.Run(name+"/"+delivery, func(t *testing.T) {
 				if d != m%len(deliveries) {
-					long.Only(t)
+					long.InGate(t)
 				}
 				t.Chdir(t.TempDir())
 				r := deliveryRun{session{t, newShell(server)}, rand.New(rand.NewPCG(seed.First(), 2)), mapping, events}

@@ -13,6 +13,7 @@ import (
 	ingestcmd "github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -44,6 +45,7 @@ func sealLine(id string, total int) string {
 }
 
 func TestEachElementCountsOnce(t *testing.T) {
+	long.InGate(t)
 	const clean = "ingest m.yaml --fail-on-deviation --fail-on-unchecked"
 	five := putLine("a", 5)
 	killed := func(source, keys string, lines ...string) func(session) {

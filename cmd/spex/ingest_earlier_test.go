@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 const twoStepSpec = `name: job
@@ -24,6 +26,7 @@ func statusLines(events string) (lines string) {
 }
 
 func TestSetUpsOfEarlierReleases(t *testing.T) {
+	long.InGate(t)
 	sh := presentSession(t).sh
 	for name, test := range map[string]func(session){
 		"filter": filterSession, "ids": numberIDSession, "logs": numberIDLogSession,

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // billLine returns a record for ingestLines.
@@ -39,6 +41,7 @@ func (s session) fixLosses(want int) {
 }
 
 func TestUncheckedRecordsCountOnce(t *testing.T) {
+	long.InGate(t)
 	sh := presentSession(t).sh
 	a, b := billLine("a", "charge"), billLine("b", "charge")
 	for name, test := range map[string]func(session){

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 const billSpec = `name: bill
@@ -38,6 +40,7 @@ func (s session) bills(more string, whens []string, lines ...string) {
 }
 
 func TestIngestedRecordsCountOnce(t *testing.T) {
+	long.InGate(t)
 	sh := presentSession(t).sh
 	for name, test := range map[string]func(session){
 		"edited":          func(s session) { editedSession(s, "") },

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 const lendingSpec = `name: book
@@ -77,6 +79,7 @@ func (s lending) has(id string, marks int, accused bool) {
 const mendedStep = `id: e.id, action: 'has(e.did) ? e.did : e.what', time: 'has(e.at) ? e.at : e.when', begins: true`
 
 func TestASkippedRecordMarksItsInstanceOnceAndInItsPlace(t *testing.T) {
+	long.InGate(t)
 	books := []struct {
 		life    string
 		marks   int

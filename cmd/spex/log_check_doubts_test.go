@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // Where a log could be misread, log check and replay say so in the same words.
 func TestDoubtsAboutLogs(t *testing.T) {
+	long.InGate(t)
 	sh := presentSession(t).sh
 	root := session{t, sh}
 	root.write("loan.yaml", "name: loan\n"+loanSpecs[""]+`  - [funded, remind, funded]

@@ -75,7 +75,7 @@ steps: [{spec: parcel, id: e.id, action: e.do, time: e.at, begins: 'e.do == "boo
 }
 
 func TestLogCheckSortsTheRecordsOfAMapping(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	const clean, strict = "!NOT CHECKED", " --fail-on-unchecked"
 	for _, c := range []struct {
 		name, spec, keys, stepKeys, flags string
@@ -170,7 +170,7 @@ func TestLogCheckHasOneReport(t *testing.T) {
 // For random specifications and records, log check lists what a server lists after ingest, where the oracle checks it. That also
 // holds if the same records come as the elements of lists.
 func TestLogCheckOfAMappingFindsWhatIngestFinds(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	cluster := startLoneNode(t)
 	for i := range long.Pick(1, 4) {
 		seed := *waysSeed + i

@@ -81,6 +81,7 @@ func export(header string, rows []timedRow, from, to int) string {
 
 // The findings of log check are those that a cluster stores in a replay. Two exports that overlap give the steps of the whole log.
 func TestLogCheckAgreesWithReplay(t *testing.T) {
+	long.InGate(t)
 	long.Checks(t, 10)
 	s, round := presentSession(t), 0
 	rapid.Check(t, func(rt *rapid.T) {

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // The files of these tests have the layouts of the programs that they are named after, and made-up rows.
@@ -33,6 +35,7 @@ func writeMapping(s session, source, step string) {
 }
 
 func TestRivalTimes(t *testing.T) {
+	long.InGate(t)
 	s := hireSession(t, hireDeadline)
 	for name, tc := range map[string]struct{ head, row, chosen, rival string }{
 		"Filebeat": {"", `{"order_id":"a","action":%q,"@timestamp":%q,"occurred":%q}`, "@timestamp", "occurred"},
@@ -129,6 +132,7 @@ func TestRivalStates(t *testing.T) {
 
 // Each hire takes two and a half hours, in which the clocks go forward by one.
 func TestZonesInRows(t *testing.T) {
+	long.InGate(t)
 	s := hireSession(t, hireDeadline)
 	const check = "log check log hire.yaml --fail-on-unchecked "
 	for _, tc := range [][3]string{
@@ -195,6 +199,7 @@ func TestLimitThatCannotFail(t *testing.T) {
 }
 
 func TestShippedLogs(t *testing.T) {
+	long.InGate(t)
 	s := hireSession(t, hireDeadline)
 	const at = "2015-07-01T00:00:00Z"
 	writeMapping(s, "", "id: e.order_id, action: e.event, time: e.ts")
@@ -294,6 +299,7 @@ func TestIdenticalLinesInWrappers(t *testing.T) {
 
 // Two replicas that charge at once write equal lines, and only the wrapper tells them apart.
 func TestEqualLinesOfTwoReplicas(t *testing.T) {
+	long.InGate(t)
 	const event = `{"case":"a","action":"charge","ts":"2015-06-01T08:00:00Z"}`
 	for name, layout := range map[string]string{
 		"Vector":        `{"host":"shop-%d","message":%q}`,
@@ -332,6 +338,7 @@ func TestAnEventBehindAPrefixIsNoPlainMessage(t *testing.T) {
 
 // A draft passes the export from which it was mined, and says nothing of a column that the export has not shown.
 func TestMinedExports(t *testing.T) {
+	long.InGate(t)
 	s := presentSession(t)
 	for _, tc := range []struct{ header, empty, credit, place string }{
 		{"amount", "NA", "-%d.00", "\"Quay %d\nLeith\""},         // R
@@ -527,6 +534,7 @@ b,return,2015-06-01T13:30:00Z,2015-06-01T12:20:00Z
 }
 
 func TestAContinuedCaseKeepsItsColumnOfTimes(t *testing.T) {
+	long.InGate(t)
 	const head, replay = "case,action,timestamp,shipped\n", "replay log --spec hire --continue"
 	const charge = "a,charge,2015-06-01T08:00:00Z,2015-06-01T09:00:00Z\n"
 	const giveBack = "a,return,2015-06-01T08:10:00Z,2015-06-01T09:10:00Z\n"

@@ -42,7 +42,7 @@ func (s alarms) checkRow(id, row string) {
 const heavyParcel, unstampedParcel = "weight=20 stamps=1 surcharge=0", "weight=5 stamps=2 surcharge=0"
 
 func TestAnExcuseCoversOnlyTheFailedCondition(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	server := startServer(t)
 	t.Run("trait", func(t *testing.T) {
 		s := newDepot(t, server, "by=post")

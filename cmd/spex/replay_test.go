@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/logs"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -122,6 +123,7 @@ func histories(t *testing.T, at *server.Server, cases, events int) {
 // Lost answers, and servers that refuse for a while, must not lose, double or reorder a step. A second
 // run changes nothing.
 func TestReplaySurvivesLostBatches(t *testing.T) {
+	long.InGate(t)
 	const cases, events = 40, 150 // more events than one batch has
 	log, yaml := writeLog(t, cases, events)
 	s := startServer(t)
@@ -219,6 +221,7 @@ func TestReplayGivesUpWhenTheClusterStaysAway(t *testing.T) {
 
 // Verdicts that stay pending are counted as pending, and never twice.
 func TestReplayPendingVerdicts(t *testing.T) {
+	long.InGate(t)
 	log, yaml := writeLog(t, 3, 2)
 	sh := newShell(withFault(t, startServer(t), slowJudge(3)))
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)

@@ -38,7 +38,7 @@ func (s alarms) order(id, method string, paid int, passes bool) {
 }
 
 func TestARightInstanceKeepsTheRuleForAllOthers(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	server := startServer(t)
 	t.Run("metadata", func(t *testing.T) {
 		s := newShop(t, server)
@@ -111,7 +111,7 @@ rules: [{name: covered, action: send, require: sum.add_pay.amount - sum.remove_p
 		s.steps("init order b; b send; b reopen; b edit; init order c; c send; !c edit")
 	})
 	t.Run("many-adopted", func(t *testing.T) {
-		long.Only(t)
+		long.InGate(t)
 		s := newShop(t, server)
 		for i := range 200 {
 			s.steps(fmt.Sprintf("adopt order adopted-%d sent", i))
@@ -129,6 +129,7 @@ rules: [{name: covered, action: send, require: sum.add_pay.amount - sum.remove_p
 }
 
 func TestARightInstanceExcusesNoMarkedFault(t *testing.T) {
+	long.InGate(t)
 	server := startServer(t)
 	for state, flags := range map[string]string{"known": " --owner shop --note bug", "fixed": ""} {
 		t.Run(state, func(t *testing.T) {
@@ -146,6 +147,7 @@ func TestARightInstanceExcusesNoMarkedFault(t *testing.T) {
 }
 
 func TestARightInstanceMustHaveDeviated(t *testing.T) {
+	long.InGate(t)
 	s := newShop(t, startServer(t))
 	s.says("spec amend --instance good-1", cli.ExitNo, "has no deviation")
 	s.says("spec amend --instance good-1 --accept 0123456789", cli.ExitUsage)
@@ -153,6 +155,7 @@ func TestARightInstanceMustHaveDeviated(t *testing.T) {
 }
 
 func TestAFailedAcceptanceClaimsNoChange(t *testing.T) {
+	long.InGate(t)
 	server := startServer(t)
 	s := newShop(t, server)
 	s.order("a", "transfer", 9, false)
@@ -160,6 +163,7 @@ func TestAFailedAcceptanceClaimsNoChange(t *testing.T) {
 }
 
 func TestAnAcceptanceNeedsTheWholeList(t *testing.T) {
+	long.InGate(t)
 	server := startServer(t)
 	s := newShop(t, server)
 	s.order("a", "transfer", 9, false)

@@ -81,7 +81,7 @@ func (s rollingShop) must(_ any, err error) {
 }
 
 func TestRollout(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	server, n := startServer(t), 0
 	// Each case begins with the version saleShips, and a paid instance called old.
 	run := func(name string, play func(rollingShop)) {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 const rentalSpec = `name: rental
@@ -18,6 +20,7 @@ rules:
 
 // A record gets the same verdict from log check and from ingest.
 func TestValuesGetOneVerdict(t *testing.T) {
+	long.InGate(t)
 	sh := presentSession(t).sh
 	root := session{t, sh}
 	root.write("rental.yaml", rentalSpec)

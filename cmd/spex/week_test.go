@@ -36,7 +36,7 @@ type week struct {
 }
 
 func TestAnOrdinaryWeekAccusesNobody(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Chdir(t.TempDir())
 	first := weekCode{"pay", "ship", "deliver"}
 	w := &week{session: session{T: t}, clock: newServerClock(serverEpoch)}

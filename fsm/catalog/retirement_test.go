@@ -242,6 +242,7 @@ func TestOnlyLaterDecisionsOutlastAForgottenSpecification(t *testing.T) {
 
 // Tests with a namespace each apply and delete more specifications than the catalog can have at a time.
 func TestTheCatalogStopsGrowingWithDeletedSpecifications(t *testing.T) {
+	long.InGate(t)
 	const round = 500
 	specs, memos := MaxDeletions+long.Pick(1, 6)*round, long.Pick(MaxMemos+50, 3*MaxMemos)
 	w := newForgetful(t)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -120,6 +121,7 @@ func TestModelHistoryIsBounded(t *testing.T) {
 
 // TestReviewLimits: a review beyond a limit is refused as a whole.
 func TestReviewLimits(t *testing.T) {
+	long.InGate(t)
 	l, c := newFormed(t, 1)
 	many := func(n int, prefix string) (list []*typesv1.Transition) {
 		for i := range n {

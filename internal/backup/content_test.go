@@ -16,6 +16,7 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/testkit/long"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -152,6 +153,7 @@ func TestTokensOnlyIfAsked(t *testing.T) {
 
 // TestLargeInstance restores a history that is larger than a log entry.
 func TestLargeInstance(t *testing.T) {
+	long.InGate(t)
 	old := newMachines(t, 2, start)
 	spec := old.introduce("order", false)
 	old.begin(spec, "i", "init")

@@ -18,6 +18,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -61,6 +62,7 @@ func appliedAnew(res machine.Result) bool {
 // Instances begin and end before and while the clocks are ahead, by programs whose clocks are right, a little fast, or as wrong as
 // those of the servers. After a reset of the time, no retry begins an instance again, however late it comes.
 func TestAResetAppliesNoRequestTwice(t *testing.T) {
+	long.InGate(t)
 	restored, refused := 0, 0
 	rapid.Check(t, func(rt *rapid.T) {
 		level := rapid.SampledFrom([]uint32{feature.ResetTime - 1, feature.ResetTime, feature.ResetTime}).Draw(rt, "level")

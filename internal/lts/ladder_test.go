@@ -161,6 +161,7 @@ func randomPair(r *rand.Rand) (a, b *LTS) {
 // Pairs that are close to each other have ladders of many kinds. Besides being right,
 // those kinds must come up: a fact that never differs from another is not tested.
 func TestLadderOfSimilarSystems(t *testing.T) {
+	long.InGate(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	seen := map[string]int{}
 	for i := range 3000 {
@@ -180,6 +181,7 @@ func TestLadderOfSimilarSystems(t *testing.T) {
 // The table of implications is right and complete: by the definitions every implication holds for
 // all random pairs, and everything that does not follow from the table has a counterexample.
 func TestImplicationsByBruteForce(t *testing.T) {
+	long.InGate(t)
 	var follows [facts][facts]bool
 	for f := range facts {
 		var k knowledge

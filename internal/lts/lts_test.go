@@ -3,6 +3,8 @@ package lts
 import (
 	"slices"
 	"testing"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 func TestFirstVectors(t *testing.T) {
@@ -108,6 +110,7 @@ func TestBuilderRefusesUnknownStates(t *testing.T) {
 const chainLength = 1_000_000
 
 func TestLongTauChain(t *testing.T) {
+	long.InGate(t)
 	var b Builder
 	b.AddStates(chainLength + 2)
 	for s := range State(chainLength) {

@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 )
 
@@ -24,7 +25,7 @@ func draw(t *rapid.T, name string) *LTS {
 
 // rounds runs a property several times as often as rapid does by default.
 func rounds(t *testing.T, n int, property func(*rapid.T)) {
-	for range seed.Rounds(n) {
+	for range seed.Rounds(long.PickForGate(max(1, n/10), n)) {
 		rapid.Check(t, property)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // checkTrace reports what is wrong with a trace, or "".
@@ -191,6 +193,7 @@ func TestTraceSearchIsCapped(t *testing.T) {
 // Two deterministic systems of 100,000 states with nothing in common take pairs of
 // states, not sets of them.
 func TestTraceOfDeterministicSystemsIsLinear(t *testing.T) {
+	long.InGate(t)
 	const n = 100_000
 	cycle := func(length State) *LTS {
 		var b Builder

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 func TestForbiddenSteps(t *testing.T) {
@@ -128,6 +129,7 @@ func walk(r *rand.Rand, list []Transition, most int) (run []Transition, actions 
 
 // The steps that are found are those at which Follow first reports a violation, no more and no less.
 func TestForbiddenStepsAreThoseOfFollow(t *testing.T) {
+	long.InGate(t)
 	r := rand.New(rand.NewPCG(5, 1))
 	tally := map[string]int{}
 	for range 2000 {
@@ -221,6 +223,7 @@ func ownModel(r *rand.Rand, y *tiny, s *spec.Specification, others int) []Transi
 // A specification's own transitions are not forbidden, even in a model with steps that are. Without
 // the forbidden steps no run is a violation.
 func TestForbiddenStepsAreNotTheSpecificationsOwn(t *testing.T) {
+	long.InGate(t)
 	r := rand.New(rand.NewPCG(5, 2))
 	named, kept := 0, 0
 	for range 4000 {

@@ -67,7 +67,7 @@ func liveBytes() int {
 }
 
 func TestASearchHoldsFewHeavyInstances(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	m := newArchive(t)
 	for name, s := range map[string]*Selection{
 		"a condition": selecting(t, `seq > 1`),

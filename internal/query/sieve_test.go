@@ -40,6 +40,7 @@ func withoutSieve(s Selection) Selection {
 
 // TestTheSieveChangesNoPage compares with a look at all instances, and with the pages that come of evaluating each one.
 func TestTheSieveChangesNoPage(t *testing.T) {
+	long.InGate(t)
 	parts := []string{
 		`meta.a == "x"`, `"xy" == meta["b"]`, `meta.a == ""`, `meta[""] == "x"`, `has(meta.a)`, `!has(meta.b)`, `has(meta.a) == false`, `meta.a != "x"`,
 		`meta.a in ["x", "1"]`, `meta.a in []`, `meta.a in ["x", meta.b]`, `meta.b in meta`, `meta.b.startsWith("x")`, `"xy".startsWith(meta.a)`,
@@ -117,7 +118,7 @@ func newShop(t *testing.T) *testShard {
 }
 
 func TestLongReadsAndMissingKeysChangeNoPage(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	m := newShop(t)
 	for _, where := range []string{
 		`meta.customer == "acme"`, `meta.coupon == "spring"`, `meta.coupon in ["spring"] && meta.customer == "acme"`,
@@ -139,6 +140,7 @@ func TestLongReadsAndMissingKeysChangeNoPage(t *testing.T) {
 
 // TestLongReadsFindWhatHasMoved: the index by time still has the old places of instances that have taken a step, or are deleted.
 func TestLongReadsFindWhatHasMoved(t *testing.T) {
+	long.InGate(t)
 	m := newShop(t)
 	for i := 0; i < 3000; i += 5 {
 		m.now = m.now.Add(time.Second)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/testkit/long"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -60,6 +61,7 @@ func newStoredShop(t *testing.T) (*testShard, *countingStore) {
 // TestASortedSearchLooksUpFewRecords: on a disk, a look-up costs many times as much as a record of a scan. A search may scan the records
 // and the index once each, however many pages it has, and its pages are those of a search that looks at each record.
 func TestASortedSearchLooksUpFewRecords(t *testing.T) {
+	long.InGate(t)
 	m, store := newStoredShop(t)
 	for _, tc := range []struct {
 		where                     string

@@ -22,6 +22,7 @@ import (
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/allocated"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/wire/capacity"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -172,6 +173,7 @@ func TestGRPCAndHTTPShareTheBudgetForLargeRequests(t *testing.T) {
 
 // A program puts numbers into its actions. The node has room for a list of 1,024 deviations.
 func TestListsAndScrapesDoNotGrowWithAFloodOfDeviations(t *testing.T) {
+	long.InGate(t)
 	const instances, few, many = 500, 1600, 10_000
 	n := startSmallNode(t, 64<<20)
 	n.send(0, instances, func(i int) *spexv1.TransitionRequest {

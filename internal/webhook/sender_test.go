@@ -22,6 +22,7 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/webhook/digest"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -307,6 +308,7 @@ func TestReceiverHangs(t *testing.T) {
 
 // A message that the receiver does not like does not hold up the others, and is given up in the end.
 func TestRefusedMessage(t *testing.T) {
+	long.InGate(t)
 	synctest.Test(t, func(t *testing.T) {
 		var accepted atomic.Int32
 		l := newLab(t, func(a attempt) (*http.Response, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/node/diskspace"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard/store"
 )
@@ -72,6 +73,7 @@ func TestConversion(t *testing.T) {
 
 // The ticket t-2 got its deadline of 90 days from an earlier release. It passes once, whatever restarts follow.
 func TestADeadlineOutlivesTheConversion(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	dir := t.TempDir()
 	unpack(t, "level-4/data.tar.gz", dir)

@@ -137,7 +137,7 @@ func TestOpensReleasedData(t *testing.T) {
 	for _, file := range found {
 		t.Run(file, func(t *testing.T) {
 			if !slices.Contains(short, filepath.ToSlash(file)) {
-				long.Only(t)
+				long.InGate(t)
 			}
 			t.Parallel()
 			dir := t.TempDir()

@@ -7,10 +7,12 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // Data of level 8 takes the calls that came later.
 func TestRetentionOnReleasedData(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	const parcel = "name: parcel\nmodel: specification\ntransitions: [[sent, deliver, delivered]]\n"
 	dir, ctx := t.TempDir(), t.Context()

@@ -18,7 +18,7 @@ func TestSplitsReleasedData(t *testing.T) {
 	for _, release := range []string{"9e71e54", "level-7"} {
 		t.Run(release, func(t *testing.T) {
 			if release != "level-7" {
-				long.Only(t)
+				long.InGate(t)
 			}
 			t.Parallel()
 			dir := t.TempDir()

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/client/local"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -16,6 +17,7 @@ import (
 // TestWhatIsAllowedIsNotRejected: a sealed model accepts every run that its specification allows,
 // however little the model has learned, and rejects every action that the specification forbids.
 func TestWhatIsAllowedIsNotRejected(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	m, err := local.Open(testContext(t), local.Options{JudgeBudget: Patience}) // so that no verdict is pending on a busy machine
 	if err != nil {

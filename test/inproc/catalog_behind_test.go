@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard"
@@ -94,6 +95,7 @@ func TestTheStatusOfANodeWithAnOldCatalogSaysSo(t *testing.T) {
 
 // A node whose catalog is behind takes a deviation for known that is open again.
 func TestAListWithAnOldCatalogPassesNoGate(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		var gates [3]gate
 		c := Start(t, Options{Shards: 1, Configure: gateCatalogs(&gates)})

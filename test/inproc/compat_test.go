@@ -262,6 +262,7 @@ type compatCase struct {
 var compatibility = slices.Concat(basicCases, inputCases, instanceCases, modelCases, timeCases, firstCases, forbiddenCases, versionCases, countCases)
 
 func TestCompatibility(t *testing.T) {
+	long.InGate(t)
 	for name, start := range map[string]func(*testing.T) *fixture{
 		"cluster": onCluster, "memory": func(t *testing.T) *fixture { return inProcess(t, "") }, "disk": func(t *testing.T) *fixture { return inProcess(t, t.TempDir()) },
 	} {

@@ -62,7 +62,7 @@ func testCutOffNodeRefuses(t *testing.T) {
 // then falls silent. The node sends the request to the new leader as soon as gossip names it. With
 // this route budget, the node would ask the replicas for their leader only after a minute.
 func TestALeaderHintComesInTime(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	inBubble(t, testALeaderHintComesInTime)
 }
 
@@ -105,7 +105,7 @@ func testALeaderHintComesInTime(t *testing.T) {
 // Two of five nodes lose the others. They leave the load balancer, even if they lead a shard. Only the one with the option is not ready,
 // and sends its clients away.
 func TestAMinorityLeavesTheLoadBalancer(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		c := Start(t, Options{Nodes: 5, Shards: 2, Configure: func(node int, cfg *server.Config) {
 			withHTTP(cfg)

@@ -81,7 +81,10 @@ func readOrders(t testing.TB, c *Cluster, node int) (served bool) {
 	return true
 }
 
-func TestADamagedStateIsRebuilt(t *testing.T) { inBubble(t, testADamagedStateIsRebuilt) }
+func TestADamagedStateIsRebuilt(t *testing.T) {
+	long.InGate(t)
+	inBubble(t, testADamagedStateIsRebuilt)
+}
 
 func testADamagedStateIsRebuilt(t *testing.T) {
 	log := newRecorder()
@@ -123,13 +126,14 @@ func testADamagedStateIsRebuilt(t *testing.T) {
 
 // A replica that lacks a piece serves no shorter history, and takes no retry for a new step.
 func TestAMissingPieceIsDamage(t *testing.T) {
+	long.InGate(t)
 	t.Run("steps", func(t *testing.T) {
 		withoutPiece(t, "dear-note-0-50.", func(t *testing.T, diaries *longlived.Set, cl *client.Client) error {
 			return diaries.Compare(t.Context(), cl, client.Stale())
 		})
 	})
 	t.Run("request ids", func(t *testing.T) {
-		long.Only(t)
+		long.InGate(t)
 		withoutPiece(t, "dear-request-0-148.", func(t *testing.T, diaries *longlived.Set, cl *client.Client) error {
 			return diaries.Retry(t.Context(), cl)
 		})

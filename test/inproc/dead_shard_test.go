@@ -123,7 +123,7 @@ func passes(t *testing.T, c *Cluster, node int, path string) bool {
 
 // The last node of a dead shard restarts, and so is not ready. It still serves, and notifies when it leads the catalog.
 func TestARestartBesideADeadShard(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		w := startWide(t)
 		w.killShard()
@@ -150,6 +150,7 @@ func TestARestartBesideADeadShard(t *testing.T) {
 
 // What a dead shard had found before a mark does not bring the deviation back. What happens afterwards does.
 func TestAMarkBesideADeadShard(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		w := startWide(t)
 		cl := w.Client(w.outsider)
@@ -176,6 +177,7 @@ func TestAMarkBesideADeadShard(t *testing.T) {
 
 // The attempts of commands are shorter than the route budget.
 func TestAShortAttemptHearsOfTheDeadShard(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		w := startWide(t)
 		w.killShard()

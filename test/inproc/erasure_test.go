@@ -245,6 +245,7 @@ func inStoreOfInstances(path string) bool {
 
 // After a split, both halves have the tables with all instances. The metadata of a deleted instance goes too, unasked.
 func TestErasureAfterSplit(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		c := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 1})
 		cl := c.Client()
@@ -302,6 +303,7 @@ func restartWithPieces(t *testing.T, c *Cluster, set *longlived.Set, want int) {
 
 // Long instances follow others of the same identifiers, with no checkpoint in between, so their pieces overwrite the earlier ones.
 func TestErasureOfLongInstances(t *testing.T) {
+	long.InGate(t)
 	more := long.Pick(1, 800) // below 1 MiB, pieces share a table with their heads, and are rewritten for that reason alone
 	for name, test := range map[string]struct {
 		// mark is that of the later instances.
@@ -314,7 +316,7 @@ func TestErasureOfLongInstances(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if !test.erased {
-				long.Only(t)
+				long.InGate(t)
 			}
 			inBubble(t, func(t *testing.T) {
 				c := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 1})

@@ -105,11 +105,12 @@ var callsElsewhere = []struct {
 
 // TestEveryCallElsewhere sends every public call to a node without the shard, once, and with the deadline of a client's attempt.
 func TestEveryCallElsewhere(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	for name, dead := range map[string]bool{"all is well": false, "another shard is dead": true} {
 		t.Run(name, func(t *testing.T) {
 			if dead {
-				long.Only(t)
+				long.InGate(t)
 			}
 			inBubble(t, func(t *testing.T) { callElsewhere(t, dead) })
 		})

@@ -62,7 +62,7 @@ func TestEveryCallWithEveryToken(t *testing.T) {
 	for _, condition := range nodeConditions {
 		t.Run(condition.name, func(t *testing.T) {
 			if condition.slow {
-				long.Only(t)
+				long.InGate(t)
 			}
 			inBubble(t, func(t *testing.T) { sendEveryCall(t, condition) })
 		})

@@ -150,6 +150,7 @@ func bothFirewalls(t *testing.T, only string, test func(t *testing.T, drop bool)
 
 // Raft has no reason to replace a leader that still connects to its followers.
 func TestALeaderThatNobodyCanCallStepsDown(t *testing.T) {
+	long.InGate(t)
 	bothFirewalls(t, long.Pick("drop", ""), func(t *testing.T, drop bool) {
 		w := startWalled(t, Options{Shards: 3})
 		deaf := w.Leader(0, 0) // it leads a shard too
@@ -176,6 +177,7 @@ func TestALeaderThatNobodyCanCallStepsDown(t *testing.T) {
 }
 
 func TestANodeThatCannotCallGetsNoLeadership(t *testing.T) {
+	long.InGate(t)
 	bothFirewalls(t, long.Pick("refuse", ""), func(t *testing.T, drop bool) {
 		w := startWalled(t, Options{Shards: 3})
 		a := w.Leader(0, 0)
@@ -205,6 +207,7 @@ func TestANodeThatCannotCallGetsNoLeadership(t *testing.T) {
 }
 
 func TestTwoNodesThatCannotTalkUseTheThird(t *testing.T) {
+	long.InGate(t)
 	bothFirewalls(t, long.Pick("drop", ""), func(t *testing.T, drop bool) {
 		w := startWalled(t, Options{Shards: 3})
 		a := w.Leader(0, 0)
@@ -247,6 +250,7 @@ func TestARelayWorksWithTLS(t *testing.T) {
 // A seed chooses a node, and which connections from and to it are blocked. The other nodes stay ready. In the end every node
 // that is ready serves, the leaders stay, and no acknowledged step is lost.
 func TestFirewalls(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	for seed := range seed.Range(long.Pick(1, 6)) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

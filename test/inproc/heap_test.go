@@ -31,6 +31,7 @@ import (
 // TestMemoryDoesNotGrowWithWhatIsFinished compares the live heap of a whole server after n things have come to their end, and
 // after ten times as many. It runs alone, since the heap belongs to the process.
 func TestMemoryDoesNotGrowWithWhatIsFinished(t *testing.T) {
+	long.InGate(t)
 	// noise is by how much the caches of a server differ between two moments.
 	const noise = 2 << 20
 	// traces is what a deleted specification leaves in lists whose limits are too high to reach here: the audit log, the steps
@@ -52,7 +53,7 @@ func TestMemoryDoesNotGrowWithWhatIsFinished(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.name != "finished instances" {
-				long.Only(t)
+				long.InGate(t)
 			}
 			alone(t, func(t *testing.T) {
 				h := startHeapServer(t)

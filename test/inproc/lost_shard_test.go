@@ -33,7 +33,7 @@ func TestALostShard(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if tc.name != "a parent" {
-				long.Only(t)
+				long.InGate(t)
 			}
 			inBubble(t, func(t *testing.T) { loseShard(t, tc.shard, tc.empty) })
 		})

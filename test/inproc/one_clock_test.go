@@ -19,6 +19,7 @@ import (
 	"github.com/spexio/spex/internal/backup"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard"
@@ -64,6 +65,7 @@ func wantOlderThanADay(t *testing.T, cl *client.Client, want uint64) {
 
 // The clock of one node is weeks ahead from its start. Each node has that clock once, so that one of them forms the cluster.
 func TestOneWrongClockAgesNothing(t *testing.T) {
+	long.InGate(t)
 	for wrong := range 3 {
 		t.Run(fmt.Sprint("node=", wrong), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

@@ -67,6 +67,7 @@ func randomSchedule(seed uint64) schedule {
 // The nodes are away in turns, each for longer than the logs last, and a shard splits at some point. In the end one node is gone
 // for good. The other two must serve every shard, and have every step that was acknowledged.
 func TestRollingOutages(t *testing.T) {
+	long.InGate(t)
 	seeds := *outageSeeds
 	if seeds == 0 {
 		seeds = long.Pick(1, 12)
@@ -85,6 +86,7 @@ func TestRollingOutages(t *testing.T) {
 
 // The leader has restarted, and can commit nothing without the follower that needs its copy.
 func TestARestartedLeaderSendsACopy(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		schedule{outages: []outage{{graceful: true}, {leader: true, restart: true}}}.play(t)
 	})
@@ -93,6 +95,7 @@ func TestARestartedLeaderSendsACopy(t *testing.T) {
 // One node misses a split, a second stores it and dies, and the third loses its disk before anybody has a copy of the child. The
 // second then holds the child's instances alone, and gets a copy of the parent.
 func TestACopyKeepsTheLastHolderOfAChild(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		log := schedule{outages: []outage{{}, {split: true, entries: 1}, {leader: true}}, slowChild: true}.play(t)
 		if !log.has("applies a split from its own log before it takes a copy") {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/report/settle"
+	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -56,6 +57,7 @@ func TestWatermarksCostNoMoreBesideUnusedSpecifications(t *testing.T) {
 }
 
 func TestPollsCarryLessThanTheWholeList(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		const kinds = 300
 		c := Start(t, Options{Nodes: 2, Replicas: 1, Shards: 1})

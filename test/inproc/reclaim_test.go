@@ -162,6 +162,7 @@ func (c *filledCluster) awaitEmptied(nodes ...int) {
 }
 
 func TestRemovingInstancesEndsAShortageOfSpace(t *testing.T) {
+	long.InGate(t)
 	for name, remove := range map[string]func(*filledCluster){
 		"delete": (*filledCluster).delete,
 		"prune":  func(*filledCluster) { time.Sleep(time.Minute) },
@@ -200,6 +201,7 @@ func TestRemovingInstancesEndsAShortageOfSpace(t *testing.T) {
 }
 
 func TestShortNodesOfAClusterGiveSpaceBack(t *testing.T) {
+	long.InGate(t)
 	for name, places := range map[string][]int{"the leader": {0}, "a follower": {1}, "both followers": {1, 2}, "all": {0, 1, 2}} {
 		t.Run(name, func(t *testing.T) {
 			if name != "a follower" {

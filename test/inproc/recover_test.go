@@ -14,6 +14,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster"
+	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard/store"
 )
@@ -21,6 +22,7 @@ import (
 // Three of five disks are lost. As the manual and spex recover say, the groups are recovered on one node, and the other remaining
 // node starts with its old data.
 func TestTheRemainingNodesRejoinAfterARecovery(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		c := Start(t, Options{Nodes: 5, Shards: 1, Replicas: 5})
 		r := newRally(t, c.Client())

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -52,6 +53,7 @@ func (d depot) wantNamed(want ...string) {
 }
 
 func TestAStoppedRelayIsToldInPlaceOfItsFindings(t *testing.T) {
+	long.InGate(t)
 	const retention = 100
 	for name, queued := range map[string]int{"the next sender reads the reports": 3, "the reports are gone": retention + 30} {
 		test := func(d depot) {
@@ -96,6 +98,7 @@ func TestAStoppedRelayIsToldInPlaceOfItsFindings(t *testing.T) {
 }
 
 func TestNothingWaitsLongForAKnownOutage(t *testing.T) {
+	long.InGate(t)
 	inDepot(t, 1, 0, func(d depot) {
 		wait := d.stopsPacking()
 		d.sendsUnpacked("bug")
@@ -112,6 +115,7 @@ func TestNothingWaitsLongForAKnownOutage(t *testing.T) {
 }
 
 func TestFindingsWaitLongOnlyForARelayThatReportsTheirSpecification(t *testing.T) {
+	long.InGate(t)
 	some := func(specs ...string) *spexv1.DeliveredSpecs { return &spexv1.DeliveredSpecs{Specs: specs} }
 	for name, tt := range map[string]struct {
 		// runs has what each run of the relay says last.
@@ -149,6 +153,7 @@ func TestFindingsWaitLongOnlyForARelayThatReportsTheirSpecification(t *testing.T
 }
 
 func TestAStoppedRelayDoesNotReportANewSpecification(t *testing.T) {
+	long.InGate(t)
 	inDepot(t, 1, 0, func(d depot) {
 		delivered := &spexv1.DeliveredSpecs{Specs: []string{"parcel"}}
 		req := &spexv1.SetWatermarkRequest{Source: "outbox.post", Specs: delivered.Specs, AllSpecs: true, ReadUntil: timestamppb.Now(), Delivered: delivered}

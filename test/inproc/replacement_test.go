@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard"
 )
@@ -44,6 +45,7 @@ func (v voteTrap) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *
 
 // The replacement of a lost node dies in each group just after it got its vote. The two other nodes go on serving.
 func TestAReplacementThatDiesCostsNoMajority(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		var replacement atomic.Value
 		var sprung [2]atomic.Bool // by group

@@ -80,11 +80,12 @@ func checkServes(t *testing.T, c *Cluster) {
 }
 
 func TestARestoreReturnsWhenEveryNodeServes(t *testing.T) {
+	long.InGate(t)
 	for _, way := range []string{"whole", "resumed", "cancelled", "empty"} {
 		for _, slow := range []string{"a leader of a shard", "a bystander"} {
 			t.Run(fmt.Sprint(way, ", beside ", slow), func(t *testing.T) {
 				if (way == "whole") == (slow == "a bystander") {
-					long.Only(t)
+					long.InGate(t)
 				}
 				inBubble(t, func(t *testing.T) { testRestoreServes(t, way, slow == "a bystander") })
 			})
@@ -137,6 +138,7 @@ func testRestoreServes(t *testing.T, way string, slowBystander bool) {
 }
 
 func TestTroubleAtTheEndOfARestore(t *testing.T) {
+	long.InGate(t)
 	for trouble, want := range map[string]struct{ failure, warning string }{
 		"a node is lost":  {},
 		"a node is stuck": {warning: "may still refuse"},

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/drill/drillkit"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/transport"
 )
@@ -109,6 +110,7 @@ func testRevokedTokenWhileTheLeaderHangs(t *testing.T) {
 // TestValidTokenAtTheFirstNodeThatStarts: a node that starts alone may not know a valid token yet. It tells the caller to try again,
 // and admits the token once the others are back.
 func TestValidTokenAtTheFirstNodeThatStarts(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, testValidTokenAtTheFirstNodeThatStarts)
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/storage/settings"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -172,6 +173,7 @@ func TestATrueBugSettlesAmongWithdrawnFindings(t *testing.T) {
 }
 
 func TestFindingsWaitForBacklogsAndSources(t *testing.T) {
+	long.InGate(t)
 	// The storm has more reports than the shard keeps.
 	const retention, storm = 100, 130
 	inDepot(t, 1, retention, func(d depot) {
@@ -208,6 +210,7 @@ func TestFindingsWaitForBacklogsAndSources(t *testing.T) {
 }
 
 func TestFindingsWaitThroughTheRetirementOfTheirVersion(t *testing.T) {
+	long.InGate(t)
 	inDepot(t, 1, 0, func(d depot) {
 		stopped := &spexv1.SetWatermarkRequest{Source: "scales", Specs: []string{"parcel"}, ReadUntil: timestamppb.New(time.Now().Add(-time.Second))}
 		if _, err := d.cl.SetWatermark(testContext(d), stopped); err != nil {
@@ -261,6 +264,7 @@ func TestFindingsWaitThroughAnOutage(t *testing.T) {
 }
 
 func TestFindingsWaitThroughARestore(t *testing.T) {
+	long.InGate(t)
 	inDepot(t, 1, 0, func(old depot) {
 		const queued = 6 // enough for some on each shard
 		sent := time.Now()

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -64,6 +65,7 @@ func outcomeOf(r *spexv1.TransitionResult) string {
 }
 
 func TestTheStepsOfAnInstanceShareAnEntryAndKeepTheirResults(t *testing.T) {
+	long.InGate(t)
 	inDepot(t, 3, 0, func(d depot) {
 		random := rand.New(rand.NewPCG(seed.First(), 0))
 		var seen strings.Builder

@@ -202,6 +202,7 @@ func (s *stageTrap) await(t testing.TB) (node int) {
 }
 
 func TestSplitGoesOnAfterACrash(t *testing.T) {
+	long.InGate(t)
 	for i, c := range []struct {
 		stage string
 		all   bool

@@ -48,6 +48,7 @@ func (n *nodeNames) configure(node int, cfg *server.Config) {
 
 // All nodes restart, and for a while their names lead to other nodes. Once the names are right, the cluster is healthy again.
 func TestNodesTradeAddressesUnderStaleNames(t *testing.T) {
+	long.InGate(t)
 	for name, c := range map[string]struct {
 		stale [3]int
 		tls   bool

@@ -14,6 +14,7 @@ import (
 )
 
 func TestAReplicaThatAppliesNothingIsBehind(t *testing.T) {
+	long.InGate(t)
 	for _, tc := range []stallCase{
 		{name: "the catalog", group: 0, leads: true},
 		{name: "the catalog", group: 0},
@@ -22,7 +23,7 @@ func TestAReplicaThatAppliesNothingIsBehind(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%s/leads=%t", tc.name, tc.leads), func(t *testing.T) {
 			if tc.leads != (tc.group == 1) {
-				long.Only(t)
+				long.InGate(t)
 			}
 			inBubble(t, tc.run)
 		})

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/auth"
 	"github.com/spexio/spex/internal/auth/guard"
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -89,6 +90,7 @@ func TestATokenReadsNoHeldStepOfAnotherSpecification(t *testing.T) {
 }
 
 func TestATokenDisplacesNoMemoOfAnotherSpecification(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		_, carts, loans := twoTeams(t)
 		keep := func(cl *client.Client, spec string, key int) {

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/internal/server"
+	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard"
 )
@@ -35,6 +36,7 @@ func (u unelectable) AppendEntries(id raft.ServerID, addr raft.ServerAddress, re
 }
 
 func TestFailedTransfersBackOff(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		var lose [3]atomic.Bool
 		log := newRecorder()

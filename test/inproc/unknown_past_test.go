@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -94,6 +95,7 @@ func (u utility) entry(kind string) *spexv1.BlindSpot {
 }
 
 func TestAnAdoptionIsToldOnce(t *testing.T) {
+	long.InGate(t)
 	atTheUtility(t, "for all rules and instances", func(u utility) {
 		u.snapshot("a", "b", "dormant")
 		u.lists("")
@@ -167,6 +169,7 @@ func TestAnAdoptionIsToldOnce(t *testing.T) {
 }
 
 func TestNoMarkAboutThePastHidesAFault(t *testing.T) {
+	long.InGate(t)
 	for _, tt := range []struct{ name, id, script, blames string }{
 		{"a missing key", "new", "bill period=feb", `no "month"`},
 		{"a missing key after an adoption", "a", "bill period=feb", `no "month"`},
@@ -227,6 +230,7 @@ func TestAPossibleDeviationIsNoUncheckedRule(t *testing.T) {
 }
 
 func TestBackNeedsANewCase(t *testing.T) {
+	long.InGate(t)
 	// Each case has a meter whose last reading lacks a field, and that is marked fixed.
 	marked := func(name string, test func(u utility)) {
 		atTheUtility(t, name, func(u utility) {

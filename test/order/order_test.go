@@ -116,6 +116,7 @@ func playOnMachines(t *testing.T, seed uint64, e evidence, seen coverage) {
 
 // The same holds for a cluster, with every kind of evidence and of disturbance in one play.
 func TestArrivalsChangeNoVerdictInACluster(t *testing.T) {
+	long.InGate(t)
 	for seed := range seeds(long.Pick(1, 3)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -38,6 +38,7 @@ func TestEveryChangeIsSafeAndAllEndsWell(t *testing.T) {
 // has lost a healthy voter, or has a copy that waits for a vote. If its server is back with an empty disk, no
 // group counts on it in the end.
 func TestRepairComesBeforeBalance(t *testing.T) {
+	long.InGate(t)
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(rapid.Uint64().Draw(t, "seed"), rapid.IntRange(3, 6).Draw(t, "nodes"),
 			rapid.IntRange(1, 12).Draw(t, "shards"), rapid.IntRange(3, 5).Draw(t, "replicas"))

@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/uuid"
 	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // idAt returns a UUIDv7 with a time and a number.
@@ -21,6 +23,7 @@ func idAt(ms int64, n uint64) string {
 // TestWindowIsFair: whatever the clocks of the clients, no request is applied twice. And a client whose clock is right
 // is refused only if the window has forgotten a request that was applied after this one was sent.
 func TestWindowIsFair(t *testing.T) {
+	long.InGate(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		var w Window
 		now, next := int64(1e12), uint64(0)

@@ -162,6 +162,7 @@ func TestASecondWatchAddsWhatIsNewAndKeepsWhatItDidNotSee(t *testing.T) {
 }
 
 func TestEditsOutlastLaterWatches(t *testing.T) {
+	long.InGate(t)
 	for _, hasRecord := range []bool{true, false} {
 		t.Run(fmt.Sprint("with drafted.json: ", hasRecord), func(t *testing.T) {
 			const buggy = "book cancel revive pay close"

@@ -211,7 +211,7 @@ func TestADraftFindsFaultsAndPassesHealthyInstances(t *testing.T) {
 	if err != nil || len(paths) == 0 {
 		t.Fatal(paths, err)
 	}
-	for _, path := range paths {
+	for _, path := range long.PickForGate([]string{"testdata/quotes.txt", "testdata/rentals.txt"}, paths) {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			t.Parallel()
 			app := readApplication(t, path)
@@ -260,7 +260,7 @@ func TestExistingRowsGiveOnlyRulesThatHoldBetweenTransactions(t *testing.T) {
 
 // The draft allows the one odd instance, but a draft of the others has a rule against it.
 func TestThePromiseHoldsInstancesOutOfTheRulesToo(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	app := readApplication(t, "testdata/pipelines.txt")
 	r := app.attach(t, app.traffic(t, 99)+app.life(t, "create run pass1 green"))
 	if got := r.Specs[0].HeldOut; got.Instances != 100 || got.Flagged != 1 {

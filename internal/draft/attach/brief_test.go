@@ -5,9 +5,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 func TestALimitFromAShortTimeHasAWarning(t *testing.T) {
+	long.InGate(t)
 	for _, due := range []bool{false, true} {
 		for apart, warns := range map[time.Duration]bool{time.Second: true, time.Hour: false} {
 			database, watched := prints(apart, due)

@@ -39,7 +39,7 @@ func trips(cancelled string) *application {
 }
 
 func TestTheShortDraftForbidsNewRowsAfterACancellation(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for _, cancelled := range []string{"cancelled", "WITHDRAWN", "storniert"} {
 		app := trips(cancelled)
@@ -55,6 +55,7 @@ func TestTheShortDraftForbidsNewRowsAfterACancellation(t *testing.T) {
 }
 
 func TestARowThatCameAfterACancellationIsAllowed(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	app := trips("cancelled")
 	r := app.attach(t, app.traffic(t, 60)+app.life(t, "book cancel try decline"))
@@ -102,7 +103,7 @@ func (app *application) repeat(t *testing.T, times int, life string) (text strin
 }
 
 func TestExistingRowsShowWhatComesLongAfterACancellation(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for _, c := range [][2]string{{"status_changed_at", "created_at"}, {"updated_at", "created_at"}, {"status_changed_at", "value_date"}} {
 		app := rentals(c[0], c[1])
@@ -129,7 +130,7 @@ func TestAKindThatNeverFollowedACancellationIsForbidden(t *testing.T) {
 }
 
 func TestAFewLateRowsLeaveTheRuleOutAndNameIt(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for _, c := range []struct{ existing, watched int }{{0, 4}, {3, 0}, {3, 4}} {
 		app := rentals("status_changed_at", "created_at")
@@ -144,7 +145,7 @@ func TestAFewLateRowsLeaveTheRuleOutAndNameIt(t *testing.T) {
 
 // Most cancelled rentals were never charged, and count for the rule all the same. More than one in 30 is no rare exception.
 func TestRareOldLateRowsAreNamedAndKeepTheRule(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for _, c := range []struct {
 		cancellation     string
@@ -177,7 +178,7 @@ func TestRareOldLateRowsAreNamedAndKeepTheRule(t *testing.T) {
 
 // Nearly all payments belong to rentals that are done, and no time tells whether they came before. The watch sees rentals end with one.
 func TestAnEndIsOpenOnlyToRowsThatTheWatchCannotExplain(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for old, want := range map[string]bool{"book charge finish": true, "book charge finish charge_late": false} {
 		app := rentals("updated_at", "value_date")
@@ -194,7 +195,7 @@ func TestAnEndIsOpenOnlyToRowsThatTheWatchCannotExplain(t *testing.T) {
 
 // The earlier files have no rule against late rows, and somebody has removed their other rules about charges.
 func TestAnAmendmentDoesNotForbidLateRowsOfAChildWhoseRulesWereEdited(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	p := &project{T: t, app: trips("cancelled"), dir: &Dir{Path: t.TempDir()}}
 	lives := p.app.lists["healthy"]
@@ -205,6 +206,7 @@ func TestAnAmendmentDoesNotForbidLateRowsOfAChildWhoseRulesWereEdited(t *testing
 }
 
 func TestGapsNameTheStatesInWhichNoRuleLooksAtAChild(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	app := trips("cancelled")
 	r := app.attach(t, app.traffic(t, 60))
@@ -233,7 +235,7 @@ func TestGapsNameTheStatesInWhichNoRuleLooksAtAChild(t *testing.T) {
 
 // Each flow has one step of either kind, and only the second was retried in the watch.
 func TestAKindTakesNoPartInRulesAboutStates(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for _, c := range []struct{ column, first, second string }{
 		{"digest:text", "x71cf", "x6e74"}, {"step_type", "1", "2"}, {"lane", "0", "1"}, {"lane:pull|push", "pull", "push"},

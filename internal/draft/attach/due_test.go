@@ -32,6 +32,7 @@ func beatingJobs(taken string) (string, *script) {
 }
 
 func TestAColumnThatAnotherRuleReadsRestartsNoDeadline(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	database, s := beatingJobs("working")
 	w, r := s.watch(t, database, time.Minute)
@@ -50,7 +51,7 @@ func TestAColumnThatAnotherRuleReadsRestartsNoDeadline(t *testing.T) {
 }
 
 func TestOnlyAPlainNameSaysThatWorkHasStarted(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for state, want := range map[string]time.Duration{"running": time.Minute, "not_started": 0, "processing": 0} {
 		database, s := beatingJobs(state)
@@ -89,7 +90,7 @@ func renamed(database, column string) string {
 // A test suite books seconds ahead, so no time lies ahead when the watch ends. A time that most rows finish before, or that is named so,
 // is one of expiry. The summary names it, since rows may wait for it all the same.
 func TestTheWatchShowsADueTimeWhateverItsName(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		column        string
@@ -137,7 +138,7 @@ func watchWithSkew(t *testing.T, database string, s *script, skew time.Duration)
 }
 
 func TestAClockThatIsAheadHidesNoDueTime(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	database, booked := visits(0)
 	for name, c := range map[string]struct {
@@ -163,6 +164,7 @@ func TestAClockThatIsAheadHidesNoDueTime(t *testing.T) {
 }
 
 func TestADueTimeIsNamedIfAClockThatIsBehindHidesIt(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	for ahead, want := range map[time.Duration][]string{10 * time.Second: {"starts_at"}, 0: nil} {
 		database, s := visits(0)
@@ -185,6 +187,7 @@ func TestADueTimeIsNamedIfItIsAheadOnlyByTheDatabase(t *testing.T) {
 
 // These jobs are due at once, by a clock that is 4 s ahead and writes no other column. They finish shortly before that time.
 func TestWorkThatEndsJustBeforeItIsDueHasNotWaited(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	database := "jobs: *id status:text created_at:time updated_at:time run_at:time\n" + oldRows(200, "done @ @ @", 0, time.Second, 0)
 	s := new(script).each(1000, 120, 0, "+jobs # queued NOW NOW "+ago(-4*time.Second))
@@ -201,6 +204,7 @@ func TestWorkThatEndsJustBeforeItIsDueHasNotWaited(t *testing.T) {
 }
 
 func TestTheDueTimeOfAKeptDeadlineCountsAsRead(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	database, s := visits(0)
 	database = renamed(database, "starts_at")
@@ -212,7 +216,7 @@ func TestTheDueTimeOfAKeptDeadlineCountsAsRead(t *testing.T) {
 }
 
 func TestADueTimeExcusesOnlyTheStateThatWaitsForIt(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	const day = 24 * time.Hour
 	for name, c := range map[string]struct {
@@ -242,7 +246,7 @@ func TestADueTimeExcusesOnlyTheStateThatWaitsForIt(t *testing.T) {
 }
 
 func TestAStateKeepsItsDueTimeIfRowsMayWaitThere(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	database, s := visits(0)
 	s.each(2000, 3, 12*time.Second, "+visits # pending NOW NOW "+ago(-time.Hour))
@@ -272,6 +276,7 @@ func TestAStateThatRowsOnlyPassNeedsNoRowThatWasDue(t *testing.T) {
 }
 
 func TestOneStuckRowDoesNotExcuseItsState(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	database, s := visits(0)
 	database += fmt.Sprintf("+ 950 pending %s %[1]s %s", ago(5*time.Minute), ago(-24*time.Hour))
@@ -283,6 +288,7 @@ func TestOneStuckRowDoesNotExcuseItsState(t *testing.T) {
 
 // Each job works for five seconds. Ten start three seconds early, so they become due while they work.
 func TestWorkThatOutlastsItsDueTimeDoesNotWaitForIt(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	database := "jobs: *id status:text created_at:time updated_at:time run_at:time\n" + oldRows(200, "done @ @ @", 0, time.Second, 0)
 	s := new(script).each(1000, 120, 0, "+jobs # queued NOW NOW "+ago(-10*time.Second))
@@ -298,6 +304,7 @@ func TestWorkThatOutlastsItsDueTimeDoesNotWaitForIt(t *testing.T) {
 
 // Each job is retried once, and at once. A second retry would wait.
 func TestAStateBesideTheOneThatWaitsKeepsItsDueTime(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	database := "jobs: *id status:text created_at:time updated_at:time run_at:time\n" + oldRows(200, "done @ @ @", 0, time.Second, 0)
 	s := new(script).each(1000, 120, 0, "+jobs # queued NOW NOW "+ago(-10*time.Second))
@@ -335,6 +342,7 @@ func amendAfter(t *testing.T, first *Result, database string, second *script, ed
 // The first run finds no due time, so each state gets a timeout. At the second, ten visits have waited in confirmed for an hour. The
 // timeout stays, since the new deadline does not run for the visits that Spex has already.
 func TestAnAmendmentNamesATimeoutThatAccusesScheduledWork(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	database, s := visits(0)
 	_, first := dueIn(0, s).watch(t, renamed(database, "note_at"), time.Minute)
@@ -350,7 +358,7 @@ func TestAnAmendmentNamesATimeoutThatAccusesScheduledWork(t *testing.T) {
 }
 
 func TestAnAmendmentAddsNoDeadlineBesideAnEditedTimeout(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for _, e := range []edit{{"confirmed: 1m", "confirmed: 30d"}, {"  confirmed: 1m.*\n", ""}} {
 		database, s := visits(0)
@@ -364,7 +372,7 @@ func TestAnAmendmentAddsNoDeadlineBesideAnEditedTimeout(t *testing.T) {
 
 // The first watch does not show where rows wait, so each state gets a deadline. The second would give pending a timeout.
 func TestAnAmendmentAddsNoTimeoutBesideAnEditedDeadline(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	const deadline = `(?m)^  - name: leaves-pending\n(?:    .*\n)+`
 	for _, e := range []edit{{`duration\(\\"1m`, `duration(\"1h`}, {deadline, ""}} {
@@ -382,7 +390,7 @@ func TestAnAmendmentAddsNoTimeoutBesideAnEditedDeadline(t *testing.T) {
 
 // In files of v0.7.0, one step has the fields of the deadlines and of the other rules.
 func TestAnAmendmentKeepsDeadlinesThatStartWithTheRow(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	database, s := beatingJobs("working")
 	s.earlierRules = []spec.Rule{{Actions: []string{"row"}, Expect: []string{"row"}}}

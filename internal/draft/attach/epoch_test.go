@@ -81,6 +81,7 @@ func prints(apart time.Duration, due bool) (database, watched string) {
 }
 
 func TestTimesInNumbersGiveTheSameDraftAndSteps(t *testing.T) {
+	long.InGate(t)
 	units := []string{".000000", "000000000", "", "000", "000.000000", "000000", "000000.000000"}
 	rows, rowsWatched := prints(time.Hour, false)
 	due, dueWatched := prints(time.Hour, true)

@@ -92,7 +92,7 @@ returns: *id order_id>orders status:text amount`,
 }
 
 func TestOnlyPaymentsAnswerAQuestionAboutPayments(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for _, c := range []struct{ column, value, child, state, want string }{
 		{"amount_paid", "0", "shop_itemmodel", "open", "no payment was seen in amount_paid"},
@@ -111,6 +111,7 @@ func TestOnlyPaymentsAnswerAQuestionAboutPayments(t *testing.T) {
 }
 
 func TestAnAnswerClaimsNoMoreThanItsRule(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	const orders = "orders: *id status:text total amount_paid amount_earned"
 	for life, want := range map[string]string{

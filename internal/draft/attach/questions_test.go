@@ -29,7 +29,7 @@ func answerTo(t *testing.T, r *Result, question invariant.Question) (mine.Rule, 
 }
 
 func TestEachQuestionIsAnswered(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	app := readApplication(t, "testdata/market.txt")
 	r := app.attach(t, app.traffic(t, 100))
@@ -48,7 +48,7 @@ func TestEachQuestionIsAnswered(t *testing.T) {
 }
 
 func TestAnAnswerNamesItsExceptionsOrSaysWhyThereIsNone(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for unpaid, wantsRule := range map[int]bool{1: true, 60: false} {
 		app := readApplication(t, "testdata/market.txt")
@@ -67,7 +67,7 @@ func TestAnAnswerNamesItsExceptionsOrSaysWhyThereIsNone(t *testing.T) {
 }
 
 func TestAQuestionAboutMoneyIsNotAskedOfJobs(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	app := readApplication(t, "testdata/pipelines.txt")
 	for _, a := range app.attach(t, app.traffic(t, 100)).Answers {
@@ -78,7 +78,7 @@ func TestAQuestionAboutMoneyIsNotAskedOfJobs(t *testing.T) {
 }
 
 func TestTheRulesThatEarnNoPlaceComeOnRequest(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	draft := func(all bool) (r *Result, rules int) {
 		app := readApplication(t, "testdata/invoices.txt")
@@ -105,7 +105,7 @@ func TestTheRulesThatEarnNoPlaceComeOnRequest(t *testing.T) {
 }
 
 func TestOnlyColumnsWithFewPlainValuesAreSent(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	app := readApplication(t, "testdata/market.txt")
 	text := string(app.attach(t, app.traffic(t, 100)).Mapping())
@@ -118,6 +118,7 @@ func TestOnlyColumnsWithFewPlainValuesAreSent(t *testing.T) {
 
 // Each stay has a room, so the kinds of its lines go together. A kind that comes later must count too.
 func TestLinesAddUpOverAllKinds(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	app := &application{
 		db: tables.New("stays: *id status:text total:decimal\nstay_lines: *id stay_id>stays kind:text price:decimal"),
@@ -136,6 +137,7 @@ func TestLinesAddUpOverAllKinds(t *testing.T) {
 }
 
 func TestNoAnswerRestsOnLinesThatAreNotTheTotal(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	app := readApplication(t, "testdata/special/quotes.txt")
 	r := app.attach(t, app.traffic(t, 100)+app.life(t, "taxed rebate pay close"))

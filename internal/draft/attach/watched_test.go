@@ -107,6 +107,7 @@ func builds(stamp string) (string, *script) {
 }
 
 func TestATimeThatSeveralStatesSetIsTheStampOfNone(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	for _, stamp := range []string{"status_changed_at", "phase_timestamp", "moved_on"} {
 		database, s := builds(stamp)
@@ -146,7 +147,7 @@ func TestTheCommitsOfTheWatchRaiseALimit(t *testing.T) {
 
 // Some builds still work when the watch ends, long after its last commit. The many old rows must not outvote them.
 func TestALimitThatWatchedInstancesBreakIsLeftOut(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for name, due := range map[string]string{"timeout-working": "note_at", "leaves-working": "run_at"} {
 		for slow, isKept := range map[int]bool{1: true, 4: false} {
@@ -165,6 +166,7 @@ func TestALimitThatWatchedInstancesBreakIsLeftOut(t *testing.T) {
 
 // Two builds have been stuck for a week, and somebody ends one of them during the watch.
 func TestRowsThatWereStuckBeforeTheWatchRefuteNoLimit(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	for name, due := range map[string]string{"timeout-working": "note_at", "leaves-working": "run_at"} {
 		database := "builds: *id status:text created_at:time updated_at:time " + due + ":time\n" + oldRows(200, "done @ @ @", 0, time.Second, 0)
@@ -231,7 +233,7 @@ func TestATimeoutThatAnAmendmentKeepsHasItsExceptions(t *testing.T) {
 }
 
 func TestWorkIsNotLateBeforeItIsDue(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for _, c := range []struct{ stamp, due, existing string }{
 		{"status_changed_at", "run_at", ""},
@@ -324,7 +326,7 @@ func TestATimeoutThatAnAmendmentKeepsNamesTheRowsThatWereStuckBefore(t *testing.
 }
 
 func TestStuckRowsAreNamedIfNoLimitFindsThem(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	stuck := fmt.Sprintf("+ 900 working %s %[1]s ", ago(50*time.Hour))
 	for name, c := range map[string]struct {
@@ -377,7 +379,7 @@ func retriedJobs(lacksOldRows bool) (string, *script) {
 
 // Something updates five jobs every half minute. Three are stuck, 903 is put off each time, and 904 is not due.
 func TestAnUpdateDoesNotHideAStuckJob(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for _, lacksOldRows := range []bool{false, true} {
 		database, s := retriedJobs(lacksOldRows)
@@ -405,6 +407,7 @@ func TestAnUpdateDoesNotHideAStuckJob(t *testing.T) {
 
 // The table has no due time, so its states get timeouts. Build 900 began before the watch, and is updated until its end.
 func TestAnUpdateDoesNotHideARowThatBreaksATimeout(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	database := "builds: *id status:text created_at:time updated_at:time\n" + oldRows(200, "done @ @", 0, time.Second) +
 		fmt.Sprintf("+ 900 working %s %[1]s", ago(5*time.Second))
@@ -424,6 +427,7 @@ func TestAnUpdateDoesNotHideARowThatBreaksATimeout(t *testing.T) {
 }
 
 func TestARowThatWasDeletedIsNotStuck(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	database, s := retriedJobs(true)
 	s.each(901, 1, 5*time.Second, "jobs # updated_at=NOW").each(900, 2, 6*time.Second, "-jobs #")
@@ -437,7 +441,7 @@ func TestARowThatWasDeletedIsNotStuck(t *testing.T) {
 
 // The table logs its old rows only after the first run. In between, a person may have edited the condition of the mapping's step.
 func TestAnAmendmentDescribesTheDeadlinesOfItsFiles(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	t.Parallel()
 	for edit, anyUpdate := range map[string]bool{
 		"":                                      true,

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // claims tells of claims that are inspected, a few after two days. Of the last 90, those that skip end without that.
@@ -30,6 +32,7 @@ func claims(reopened int, skips func(n int) bool) func(*story) {
 }
 
 func TestYoungInstancesThatEndedRefuteADeadline(t *testing.T) {
+	long.InGate(t)
 	const deadline = "file: inspect within 7d"
 	for _, reopened := range []int{0, 1, 40} {
 		has(t, mined(t, logOf(400, "none", claims(reopened, func(int) bool { return false }))).Rules, deadline)

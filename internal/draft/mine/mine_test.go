@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 )
 
@@ -240,6 +241,7 @@ func TestKeysAndKinds(t *testing.T) {
 }
 
 func TestDeadlines(t *testing.T) {
+	long.InGate(t)
 	d := mined(t, logOf(2000, "case:plan due", func(s *story) {
 		plan := []string{"free", "paid"}[s.n%2]
 		s.step("create", "queued", 0, "case:plan", plan)

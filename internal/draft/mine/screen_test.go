@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 )
@@ -87,6 +88,7 @@ func randomInstance(r *rand.Rand, plain bool) *Instance {
 
 // The screen passes no instance with a finding, and every plain instance without one.
 func TestScreenAgreesWithTheJudge(t *testing.T) {
+	long.InGate(t)
 	rule := func(text string) string { return "rules:\n  - {name: r, " + text + "}" }
 	for _, more := range []string{
 		rule(`action: a, require: "data.n <= data.m - meta.n"`),
@@ -218,6 +220,7 @@ func tellInvoice(s *story) {
 
 // The speed of mining rests on this.
 func TestScreenPassesTheInstancesOfAWideLog(t *testing.T) {
+	long.InGate(t)
 	text := logOf(300, invoiceColumns, tellInvoice)
 	d := mined(t, text)
 	def, err := compile.Specification(d.Spec.Proto())

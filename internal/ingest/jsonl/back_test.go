@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 func TestLogIsReadAgainForAClusterThatLacksIt(t *testing.T) {
+	long.InGate(t)
 	for _, name := range []string{"app.log", "*.log"} {
 		readAgain(t, name)
 	}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // pieces has the records 0 to 3 as a container runtime writes them: the stream, a sign for a piece that goes on, and the text.
@@ -34,6 +36,7 @@ func numbersOf(records []string) (numbers string) {
 }
 
 func TestStopBetweenPartialLines(t *testing.T) {
+	long.InGate(t)
 	for name, wrap := range runtimes {
 		var lines []string
 		for _, p := range pieces {
@@ -120,6 +123,7 @@ func TestReleasedCursorAndPositions(t *testing.T) {
 }
 
 func TestStopBetweenAdjoiningObjects(t *testing.T) {
+	long.InGate(t)
 	const text = `{"n":0}{"n":1}{"n":2}` + "\n" + `{"n":3}{"n":4}`
 	for cut := 1; cut < len(text); cut += 2 {
 		inWorld(t, func(w *world) {

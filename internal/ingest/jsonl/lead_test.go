@@ -130,7 +130,7 @@ func TestWholeFilesThatBeginAlike(t *testing.T) {
 
 // Each story begins after the lines 1 and 2 of s.log. It is played for the file and for a pattern, with and without a stop at "away".
 func TestFollowedFilesThatBeginAlike(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	const rename, cut = "move s.log s.log.1; ", "copy s.log s.log.1; truncate s.log; "
 	const shift = "move s.log.1 s.log.2; "
 	for name, c := range map[string]struct{ story, want, warning string }{
@@ -213,6 +213,7 @@ func TestFollowedDatedFilesShareTheirBeginning(t *testing.T) {
 
 // A newer copy of a long log, as cp --backup leaves it, looks like a rotation. Only a line that differs shows that it is none.
 func TestAFollowedFileThatRepeatsManyLines(t *testing.T) {
+	long.InGate(t)
 	const many = "123456781234"
 	for name, c := range map[string]struct{ story, want string }{
 		"a newer copy":        {"write s.log " + many + "5", "5"},
@@ -277,6 +278,7 @@ func TestLostLinesOfFilesThatBeginAlikeAreAGap(t *testing.T) {
 // Each file begins with a few lines of two kinds, and gets a line of its own before it is rotated. A kill loses records that were
 // sent, or brings back an older cursor.
 func TestEveryLineOnceThoughFilesBeginAlike(t *testing.T) {
+	long.InGate(t)
 	for seed := range seed.Range(long.Pick(4, 100)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inWorld(t, func(w *world) {

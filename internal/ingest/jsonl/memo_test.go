@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // memos is a source.Memory for one run at a time. After its first room memos, it only seems to keep them.
@@ -37,6 +38,7 @@ func (m *memos) Keep(_ context.Context, next source.Memo) error {
 }
 
 func TestALostStateDirectory(t *testing.T) {
+	long.InGate(t)
 	for name, c := range map[string]struct {
 		story, want string
 		room, gaps  int

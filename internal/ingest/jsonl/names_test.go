@@ -72,7 +72,7 @@ func (w *world) play(story string) {
 
 // Each story is played twice. At "away", the follower either sleeps until its next look, or is stopped and later started again.
 func TestFilesOfALog(t *testing.T) {
-	long.Only(t)
+	long.InGate(t)
 	for _, c := range []struct {
 		name, file, rotated, story, want string
 		// gaps has their number for a follower that runs on, and for one that is started again.

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/lts"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // system reads transitions like "0 pay 1, 1 tau 2"; the first state is the initial one.
@@ -207,6 +208,7 @@ func words(l *lts.LTS, n int) map[string]bool {
 
 // Reports about random systems agree with the definitions.
 func TestReportsAreTrue(t *testing.T) {
+	long.InGate(t)
 	rapid.Check(t, func(t *rapid.T) {
 		var alphabet lts.Alphabet
 		alphabet.Intern("a")

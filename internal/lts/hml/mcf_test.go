@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/lts"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 )
 
@@ -245,6 +246,7 @@ func (c *mcfChecker) check(f *Formula, text string) {
 
 // The mCRL2 formula, in both forms, is true where the formula is.
 func TestMCFMeansTheSame(t *testing.T) {
+	long.InGate(t)
 	for _, e := range equivalences {
 		t.Run(e.String(), func(t *testing.T) {
 			checked := 0

@@ -18,6 +18,7 @@ var equivalences = []lts.Equivalence{lts.Strong, lts.DivergencePreservingBranchi
 // definition tells them apart, it is true in the one and false in the other, and its
 // depth is the first level at which the definition tells them apart.
 func TestFormulasTellApartAtTheLeastDepth(t *testing.T) {
+	long.InGate(t)
 	for _, e := range equivalences {
 		t.Run(e.String(), func(t *testing.T) {
 			formulas, equivalent, deepest := 0, 0, 0

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/lts"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 )
 
@@ -61,6 +62,7 @@ func TestWords(t *testing.T) {
 // Every formula has words, not too many of them and no empty phrase, and its text defines the names
 // that it uses.
 func TestTextAndWordsOfRandomFormulas(t *testing.T) {
+	long.InGate(t)
 	var alphabet lts.Alphabet
 	for _, name := range []string{"order", "pay", "ship"} {
 		alphabet.Intern(name)

@@ -1,5 +1,5 @@
 // Package long chooses between the short form of a test, which go test runs by default, and its long
-// form, which runs if SPEX_TEST_LONG is 1.
+// form, which runs if SPEX_TEST_LONG is 1. The gate, .ci/run, sets SPEX_TEST_GATE to 1, and so runs the cheaper long forms.
 //
 // .ci/run finds the tests with a long form by their calls of this package. So a call stands in the
 // function TestX itself, or in its body testX.
@@ -15,12 +15,30 @@ import (
 
 func enabled() bool { return os.Getenv("SPEX_TEST_LONG") == "1" }
 
+func inGate() bool { return enabled() || raceDetector || os.Getenv("SPEX_TEST_GATE") == "1" }
+
 // Pick returns the value for the form that runs, such as a size or a number of rounds.
 func Pick[T any](short, long T) T {
 	if enabled() {
 		return long
 	}
 	return short
+}
+
+// PickForGate is Pick for a long form that is cheap enough for the gate and the race detector.
+func PickForGate[T any](short, long T) T {
+	if inGate() {
+		return long
+	}
+	return short
+}
+
+// InGate skips a test that has no short form, but is cheap enough for the gate and the race detector.
+func InGate(t testing.TB) {
+	t.Helper()
+	if !inGate() {
+		t.Skip("runs with SPEX_TEST_GATE=1")
+	}
 }
 
 // Only skips a test that has no short form, unless the long forms run or the race detector does.

@@ -17,6 +17,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/internal/testkit/bare"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -45,6 +46,7 @@ func TestRecipesAfterAnAdoption(t *testing.T) {
 
 // The backup is taken after each step in turn. A correct run also loses any number of its next steps.
 func TestRecipesAfterARestoreWithALoss(t *testing.T) {
+	long.InGate(t)
 	eachRecipe(t, func(t *testing.T, def *typesv1.Specification, r *Run) {
 		for kept := 1; kept <= len(r.steps); kept++ {
 			for next := kept; next <= len(r.steps); next++ {

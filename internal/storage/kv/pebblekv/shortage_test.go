@@ -23,6 +23,7 @@ func opensFile(op errorfs.Op) bool {
 
 // A shortage begins at each operation in turn while a store is opened, read and changed, and lasts a minute.
 func TestAShortageIsNeverDamage(t *testing.T) {
+	long.InGate(t)
 	for errno, hits := range map[syscall.Errno]func(errorfs.Op) bool{
 		syscall.EMFILE: opensFile,
 		syscall.ENFILE: opensFile,

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/rules"
 )
 
@@ -100,6 +101,7 @@ func TestLintFindsRulesThatCannotWork(t *testing.T) {
 
 // Lint must not warn of a sound rule. So no allowed run may have a result that a warning has ruled out.
 func TestLintRulesOutOnlyWhatCannotHappen(t *testing.T) {
+	long.InGate(t)
 	operand := rapid.SampledFrom([]string{"data.n", "last.n", "count.open", "count.note", "count.drop", "sum.note.n", "last.note.n", "last.drop.n", "data.n + 1", "0", "1", "1.5", "2"})
 	condition := rapid.OneOf(
 		rapid.SampledFrom([]string{`state == "open"`, "has(last.n)", "!has(last.note.n)", "data.n in [1, 2]"}),
