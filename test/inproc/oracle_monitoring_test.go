@@ -34,7 +34,7 @@ func TestOracleOverHTTP(t *testing.T) {
 		cfg.HTTPListen, cfg.MetricsListen, cfg.Timing, cfg.JudgeBudget = "127.0.0.1:0", addrs[0], shard.Test(), Patience
 	})
 	defer http.DefaultClient.CloseIdleConnections()
-	ledgers := runTrials(t, f, seedsOr(6), 2, occurred, func(int) {})
+	ledgers := runTrials(t, f, seedsOr(seedsWithALoss), 4, occurred, func(int) {})
 	for _, seed := range seedsOr(4) {
 		ledgers = append(ledgers, runTwins(t, f, seed, occurred)...)
 	}

@@ -17,6 +17,9 @@ var (
 	oracleSeeds = flag.Int("oracle.seeds", 0, "how many seeds each TestOracle test tries; 0 means a few")
 )
 
+// seedsWithALoss is the number of seeds from 1 on that it takes to lose a held step in four rounds.
+const seedsWithALoss = 11
+
 func seedsOr(few int) (seeds []int) {
 	if *oracleSeeds > 0 {
 		few = *oracleSeeds
@@ -118,7 +121,7 @@ func TestOracleOnACluster(t *testing.T) {
 		f, occurred := newFixture(), map[string]int{}
 		c := clockedCluster(t, f, Options{Nodes: 3, Shards: 2}, hook.configure)
 		time.Sleep(5 * time.Second) // the sender of notifications begins with what happens from now on
-		ledgers := runTrials(t, f, seedsOr(6), 4, occurred, func(round int) {
+		ledgers := runTrials(t, f, seedsOr(seedsWithALoss), 4, occurred, func(round int) {
 			if round == 1 || round == 2 {
 				node := c.Leader(0, uint32(round-1)) // of the catalog, then of a shard
 				c.Kill(node)
