@@ -313,8 +313,13 @@ func TestHeartbeatsTravelTogether(t *testing.T) {
 				}
 			})
 		}
+		// The first heartbeats travel alone. Later, two bundles may remain, half a pause apart: neither then meets the other in the queue.
+		const settling = 10 * longest
+		time.Sleep(settling)
+		messages.Store(0)
 		senders.Wait()
-		if n, most := messages.Load(), 2*int64(span/longest); n > most {
+		pauses := int64((span-settling)/longest) + 2 // a sender may begin a pause just before the end, and its heartbeat then waits
+		if n, most := messages.Load(), 2*pauses; n > most {
 			t.Errorf("%d messages, want at most %d", n, most)
 		}
 		// A new leader does not wait.
