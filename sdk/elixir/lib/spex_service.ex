@@ -13,7 +13,7 @@ defmodule SpexService do
   Calls about one instance arrive in the order in which a node makes them, also asynchronous ones.
   A read sees the calls that the node made before it. `SpexService.Config` lists the options.
   """
-  alias SpexService.{Config, Error, Instances, Models, Steps}
+  alias SpexService.{Config, Error, Instances, Models, Steps, Terms}
   alias SpexService.Queue.Lanes
 
   @typedoc "A module with `use Spex.Specification`, or the name of a specification in the cluster."
@@ -106,6 +106,10 @@ defmodule SpexService do
   @doc "Counts the steps that wait in the queue, and those that the client has dropped since its start."
   @spec stats() :: %{waiting: non_neg_integer(), dropped: non_neg_integer()}
   defdelegate stats, to: Lanes
+
+  @doc "How a term of the application is written in the cluster, where all names are text."
+  @spec text(term()) :: String.t()
+  defdelegate text(term), to: Terms
 
   @spec ok!(result()) :: :ok
   defp ok!(:ok), do: :ok
