@@ -15,7 +15,13 @@ import (
 
 func enabled() bool { return os.Getenv("SPEX_TEST_LONG") == "1" }
 
-func inGate() bool { return enabled() || raceDetector || os.Getenv("SPEX_TEST_GATE") == "1" }
+// inGate reports whether the cheaper long forms run. They also do with -run, since whoever names a test expects it to run.
+func inGate() bool {
+	if flag.Lookup("test.run").Value.String() != "" {
+		return true
+	}
+	return enabled() || raceDetector || os.Getenv("SPEX_TEST_GATE") == "1"
+}
 
 // Pick returns the value for the form that runs, such as a size or a number of rounds.
 func Pick[T any](short, long T) T {
@@ -25,7 +31,7 @@ func Pick[T any](short, long T) T {
 	return short
 }
 
-// PickForGate is Pick for a long form that is cheap enough for the gate and the race detector.
+// PickForGate is Pick for a long form that is cheap enough for the gate, the race detector and -run.
 func PickForGate[T any](short, long T) T {
 	if inGate() {
 		return long
@@ -33,7 +39,7 @@ func PickForGate[T any](short, long T) T {
 	return short
 }
 
-// InGate skips a test that has no short form, but is cheap enough for the gate and the race detector.
+// InGate skips a test that has no short form, but is cheap enough for the gate, the race detector and -run.
 func InGate(t testing.TB) {
 	t.Helper()
 	if !inGate() {
