@@ -176,6 +176,7 @@ func report(t *testing.T, w *world) {
 // TestSimulationIsDeterministic runs each schedule twice. The same must happen both times,
 // or no failure could be reproduced.
 func TestSimulationIsDeterministic(t *testing.T) {
+	long.InGate(t)
 	for i := range long.Pick[uint64](4, 20) {
 		seed := *simFrom + i
 		a, b := simulate(t, seed, *simSteps, true, unbroken), simulate(t, seed, *simSteps, true, unbroken)

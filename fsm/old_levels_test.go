@@ -219,6 +219,7 @@ func (l *oldLog) transitions(most int) (list []*typesv1.Transition) {
 // TestEntriesOfLevel4 is TestEntriesOfLevel1 for the shards of feature level 4, with all that LevelLookup decides
 // in another way.
 func TestEntriesOfLevel4(t *testing.T) {
+	long.InGate(t)
 	var got strings.Builder
 	for seed := range uint64(16) {
 		fmt.Fprintf(&got, "shard %d%s\n", seed, newOldShard(t, seed, 4, varyForLevel4).run())

@@ -23,6 +23,7 @@ import (
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/snapshot"
+	"github.com/spexio/spex/internal/testkit/long"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -257,6 +258,7 @@ func TestASearchSeesWhatACheckpointWritesMeanwhile(t *testing.T) {
 // While entries are applied, checkpoints are written and readers search. Every instance is in one state at a time, so each
 // complete look at the shard must find each exactly once.
 func TestConcurrentCheckpointsAndReads(t *testing.T) {
+	long.InGate(t)
 	const instances = 30
 	l, _ := newShardLog(t)
 	s := mustOpen(t, kv.NewMemory(), 5000)

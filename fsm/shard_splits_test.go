@@ -176,6 +176,7 @@ func divided(t testing.TB, parent *Shard) *Shard {
 
 // A shard that is split at random points gives the responses of one that is not, and its parts add up to the same state.
 func TestSplitShardsAreLikeOne(t *testing.T) {
+	long.InGate(t)
 	long.Checks(t, 6)
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newParts(t, rt)

@@ -790,6 +790,7 @@ func TestUploadsMakeRoom(t *testing.T) {
 }
 
 func TestUploadsMakeRoomInBytes(t *testing.T) {
+	long.InGate(t)
 	const whole = machine.MaxUploadBytes / machine.MaxChunkBytes
 	l, s := newShardLog(t)
 	data := make([]byte, machine.MaxChunkBytes)

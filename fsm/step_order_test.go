@@ -653,6 +653,7 @@ func TestAnEarlyRivalKeepsAFaultOpen(t *testing.T) {
 
 // The steps of eight writers have too many orders. A sum that is too high in each of them needs no search.
 func TestASearchThatGivesUpAccusesNobody(t *testing.T) {
+	long.InGate(t)
 	const credit = 1_000_000_000
 	traffic := busy.Traffic{Steps: 200, PerSecond: 200, Writers: 8}
 	// drain leaves only withdrawals of 1, of which the last few are not covered.

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/wire/refusal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -129,6 +130,7 @@ func wantHealing(t *testing.T, name *staleName, right string, call func() error)
 }
 
 func TestAConnectionToTheWrongNodeIsDialledAgain(t *testing.T) {
+	long.InGate(t)
 	for stranger, s := range map[string]struct{ id, cluster string }{
 		"a neighbour":                {"n3", meshCluster},
 		"a node that has not joined": {"n3", ""},
@@ -173,6 +175,7 @@ func TestAConnectionToAnotherProgramIsDialledAgain(t *testing.T) {
 
 // The stale name is that of the relay, or the one by which the relay calls the receiver. Only the wrong connection is closed.
 func TestARelayedCallThatWentAstrayIsDialledAgain(t *testing.T) {
+	long.InGate(t)
 	for stale, right := range map[string]string{"relay": "c:1", "n2": "b:1"} {
 		for kind, call := range callsToN2 {
 			t.Run(stale+"/"+kind, func(t *testing.T) {

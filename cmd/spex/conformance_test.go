@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 const visaTransitions = `transitions:
@@ -50,6 +52,7 @@ func (s session) apply(name, settings string, texts ...string) {
 }
 
 func TestCommandsShowConformance(t *testing.T) {
+	long.InGate(t)
 	t.Chdir(t.TempDir())
 	sh := newShell(startServer(t))
 	for name, test := range map[string]func(session){

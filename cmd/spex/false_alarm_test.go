@@ -184,6 +184,7 @@ func withoutApply(t *testing.T, s *server.Server) address {
 }
 
 func TestAFalseAlarmIsNeverHalfAccepted(t *testing.T) {
+	long.InGate(t)
 	server := startServer(t)
 	s := newAlarms(t, server, alarmingOrder)
 	s.steps("init order a; !a '' sent; init order b; !b note paid; init order c; !c sent sent --from-state paid")

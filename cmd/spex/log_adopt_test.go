@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -21,6 +22,7 @@ rules:
 `
 
 func TestLogsBeginCasesAsIngestDoes(t *testing.T) {
+	long.InGate(t)
 	s := presentSession(t)
 	s.write("ticket.yaml", ticketSpec)
 	s.says("spec apply ticket.yaml", 0)

@@ -20,6 +20,7 @@ import (
 )
 
 func TestLogCheckTakesAMapping(t *testing.T) {
+	long.InGate(t)
 	t.Chdir(t.TempDir())
 	s := session{t, newShell(nil)}
 	s.sh.env["SPEX_NAMESPACE"] = "n"

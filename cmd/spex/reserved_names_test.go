@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 var (
@@ -35,6 +36,7 @@ func checkNoReservedNames(t *testing.T, args []string, output string) {
 }
 
 func TestStepsInWordsCanBePasted(t *testing.T) {
+	long.InGate(t)
 	server := startServer(t)
 	for _, c := range []struct{ name, steps, shown, stored string }{
 		{"beginning", "!init order a --state paid", "begins in paid", "nil --[__initialisation__]-> paid"},

@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 func TestADeviationLeadsToAllAcceptancesInTheFile(t *testing.T) {
+	long.InGate(t)
 	sh, dir := newShell(startServer(t)), t.TempDir()
 	file, link := filepath.Join(dir, "door.yaml"), filepath.Join(dir, "link.yaml")
 	if err := os.WriteFile(file, []byte("name: door\nmodel: specification\ntransitions:\n  - [shut, open, wide]\n"), 0o440); err != nil {

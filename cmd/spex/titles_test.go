@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 const titledTransitions = `name: sale
@@ -33,6 +35,7 @@ const (
 )
 
 func TestADeviationHasOneTitle(t *testing.T) {
+	long.InGate(t)
 	s := presentSession(t)
 	s.write("sale.yaml", titledSpec)
 	s.write("log.csv", logText(titledLog))

@@ -98,6 +98,7 @@ func took(s *spec.Specification, standsFor map[string]string, m []Transition, st
 // A model has learned a part of a correct program. No step of the program into a branch that the model never took is blamed. And no
 // step at all is allowed with which the model has a run that the specification forbids.
 func TestAnIncompleteModelRaisesNoFalseAlarm(t *testing.T) {
+	long.InGate(t)
 	r := rand.New(rand.NewPCG(5, 6))
 	tally := map[string]int{}
 	for range long.Pick(500, 5000) {

@@ -222,6 +222,7 @@ func (n labNode) Watch(ctx context.Context, req *spexv1.WatchRequest, send func(
 // TestRetries: a message is repeated with the same id and body until the receiver accepts it, after the pauses that the
 // receiver's answers ask for.
 func TestRetries(t *testing.T) {
+	long.InGate(t)
 	for name, c := range map[string]struct {
 		failure func() (*http.Response, error)
 		// pauses are in seconds, with a second of tolerance for the pace of the sender.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/client/local"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // behaviours lists the behaviours of the Elixir library lts_spex that programs rely on (U), those
@@ -161,6 +162,7 @@ var behaviours = []struct {
 
 // TestBehavioursAreShown: every id has a row, and every test and case that a row names exists.
 func TestBehavioursAreShown(t *testing.T) {
+	long.InGate(t)
 	tests := map[string]bool{}
 	declared := regexp.MustCompile(`(?m)^func ((?:Test|Benchmark)\w+)\(`)
 	err := filepath.WalkDir(filepath.Join("..", ".."), func(path string, _ fs.DirEntry, err error) error {

@@ -6,12 +6,16 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // TestQuestionsOfTheConsole: what the console asks has an answer in the public API, from all shards together.
-func TestQuestionsOfTheConsole(t *testing.T) { inBubble(t, testQuestionsOfTheConsole) }
+func TestQuestionsOfTheConsole(t *testing.T) {
+	long.InGate(t)
+	inBubble(t, testQuestionsOfTheConsole)
+}
 
 func testQuestionsOfTheConsole(t *testing.T) {
 	c := Start(t, Options{})

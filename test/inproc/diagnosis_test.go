@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/backup"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -91,6 +92,7 @@ func (s tracedShop) wantState(want string) *spexv1.Triage {
 }
 
 func TestTheInstancesOfADeviationAreComplete(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		ctx := t.Context()
 		c := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 2})

@@ -58,6 +58,7 @@ var nodeConditions = []nodeCondition{
 // a node that is healthy, slow, and without a quorum. It sends the methods for peers too. No call may panic, hang, or end with an
 // internal error, and only a good token is admitted. Afterwards the node serves.
 func TestEveryCallWithEveryToken(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	for _, condition := range nodeConditions {
 		t.Run(condition.name, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -71,6 +72,7 @@ func (r tillRelay) wantLost(want ...string) {
 }
 
 func TestALossReachesEveryPageOfEveryShard(t *testing.T) {
+	long.InGate(t)
 	inBubble(t, func(t *testing.T) {
 		r := tillRelay{t, Start(t, Options{Nodes: 1, Replicas: 1, Shards: 2}).Client()}
 		if _, err := r.cl.ApplyYAML(t.Context(), "parcel.yaml", []byte(parcelSpec)); err != nil {

@@ -20,6 +20,7 @@ import (
 // Each walker hops before the whole backup, and takes one more step after it. Shard 1 is split
 // in between, so the whole backup has the slots of shard 3 in the file of another shard.
 func TestALostShard(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	for _, tc := range []struct {
 		name  string

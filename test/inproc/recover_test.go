@@ -153,6 +153,7 @@ func watchUntil(t *testing.T, cl *client.Client, opts client.WatchOptions, id st
 }
 
 func TestARecoveryThatChangesNothingWritesNothing(t *testing.T) {
+	long.InGate(t)
 	scratch := t.TempDir()
 	t.Setenv("TMPDIR", scratch)
 	alone(t, func(t *testing.T) {

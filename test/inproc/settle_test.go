@@ -387,6 +387,7 @@ func TestATrueBugKeepsItsExample(t *testing.T) {
 
 // The true finding is neither the first nor among the last ones, and the shard no longer has its report.
 func TestATrueBugAmongWithdrawnOnesNamesItsInstance(t *testing.T) {
+	long.InGate(t)
 	for _, c := range []struct {
 		kind        string
 		before      []string

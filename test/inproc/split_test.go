@@ -90,7 +90,10 @@ func (r *rally) check(t testing.TB, c *Cluster, node int) {
 }
 
 // A program that knows nothing of splits, and repeats no call, notices only a wait that is shorter than a failover.
-func TestSplitWhileAProgramWrites(t *testing.T) { inBubble(t, testSplitWhileAProgramWrites) }
+func TestSplitWhileAProgramWrites(t *testing.T) {
+	long.InGate(t)
+	inBubble(t, testSplitWhileAProgramWrites)
+}
 
 func testSplitWhileAProgramWrites(t *testing.T) {
 	c := Start(t, Options{Shards: 1, Configure: quickPlacement})

@@ -12,6 +12,7 @@ import (
 // In an even spread, a node that joins receives its share, a node that leaves loses its replicas,
 // and nothing else moves: no plan needs fewer moves.
 func TestMovementIsTheLeastPossible(t *testing.T) {
+	long.InGate(t)
 	long.Checks(t, 25)
 	rapid.Check(t, func(t *rapid.T) {
 		nodes, shards, replicas := rapid.IntRange(2, 8).Draw(t, "nodes"), rapid.IntRange(1, 24).Draw(t, "shards"), rapid.IntRange(1, 3).Draw(t, "replicas")

@@ -183,6 +183,7 @@ func (w *world) checkZones(t rapid.TB) {
 
 // While a cluster in three zones grows, a group that has its number of voters has them in different zones.
 func TestMovesKeepTheZonesApart(t *testing.T) {
+	long.InGate(t)
 	long.Checks(t, 15)
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(rapid.Uint64().Draw(t, "seed"), 3, rapid.IntRange(1, 8).Draw(t, "shards"), 3)

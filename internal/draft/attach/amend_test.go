@@ -129,6 +129,7 @@ func (p *project) renameColumn(name string) {
 }
 
 func TestAnotherWatchOfTheSameChangesNothing(t *testing.T) {
+	long.InGate(t)
 	p := newProject(t, plainLife)
 	before := p.files()
 	p.attach(plainLife)

@@ -120,6 +120,7 @@ func TestExistingRowsShowWhatComesLongAfterACancellation(t *testing.T) {
 }
 
 func TestAKindThatNeverFollowedACancellationIsForbidden(t *testing.T) {
+	long.InGate(t)
 	t.Parallel()
 	app := rentals("status_changed_at", "created_at")
 	app.lists["healthy"][3] = "book charge cancel refund"

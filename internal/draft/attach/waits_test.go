@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/draft/guess"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/tables"
 )
 
@@ -71,6 +72,7 @@ func TestAStateInWhichManyRestGetsNoTimeout(t *testing.T) {
 
 // Each mail began to be sent two seconds after it was due, which was up to four days after it was made.
 func TestWorkThatIsScheduledForLaterIsNotStuck(t *testing.T) {
+	long.InGate(t)
 	const day = 24 * time.Hour
 	database := "mails: *id status:text created_at:time run_at:time finished_at:time?\n"
 	for id := range 100 {

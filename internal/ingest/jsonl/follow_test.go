@@ -151,7 +151,7 @@ func (w *world) check(gaps int) {
 }
 
 func TestEveryLineOnceInOrder(t *testing.T) {
-	for seed := range seed.Range(long.Pick(12, 200)) {
+	for seed := range seed.Range(long.Pick(long.PickForGate(3, 12), 200)) {
 		inWorld(t, func(w *world) {
 			r := rand.New(rand.NewPCG(seed, 1))
 			w.restart()
