@@ -297,7 +297,7 @@ func TestDeliveryAccusesNobody(t *testing.T) {
 	}
 	parcels := long.Pick(100, 1500)
 	server := startServerOn(t, newServerClock(time.Now()))
-	for m, name := range slices.Sorted(maps.Keys(deliveryMappings)) {
+	for _, name := range slices.Sorted(maps.Keys(deliveryMappings)) {
 		mapping, random := deliveryMappings[name], rand.New(rand.NewPCG(seed.First(), 1))
 		lives, events := map[string][]parcelEvent{}, []parcelEvent(nil)
 		for i := range parcels {
@@ -306,11 +306,8 @@ func TestDeliveryAccusesNobody(t *testing.T) {
 			events = append(events, lives[id]...)
 		}
 		slices.SortStableFunc(events, func(a, b parcelEvent) int { return cmp.Compare(a.At.Unix(), b.At.Unix()) })
-		for d, delivery := range slices.Sorted(maps.Keys(deliveries)) {
+		for _, delivery := range slices.Sorted(maps.Keys(deliveries)) {
 			t.Run(name+"/"+delivery, func(t *testing.T) {
-				if d != m%len(deliveries) {
-					long.InGate(t)
-				}
 				t.Chdir(t.TempDir())
 				r := deliveryRun{session{t, newShell(server)}, rand.New(rand.NewPCG(seed.First(), 2)), mapping, events}
 				r.sh.env["SPEX_NAMESPACE"], r.sh.env["XDG_STATE_HOME"] = name+"-"+delivery, t.TempDir()

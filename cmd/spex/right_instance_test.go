@@ -111,7 +111,6 @@ rules: [{name: covered, action: send, require: sum.add_pay.amount - sum.remove_p
 		s.steps("init order b; b send; b reopen; b edit; init order c; c send; !c edit")
 	})
 	t.Run("many-adopted", func(t *testing.T) {
-		long.InGate(t)
 		s := newShop(t, server)
 		for i := range 200 {
 			s.steps(fmt.Sprintf("adopt order adopted-%d sent", i))

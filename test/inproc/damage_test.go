@@ -133,7 +133,6 @@ func TestAMissingPieceIsDamage(t *testing.T) {
 		})
 	})
 	t.Run("request ids", func(t *testing.T) {
-		long.InGate(t)
 		withoutPiece(t, "dear-request-0-148.", func(t *testing.T, diaries *longlived.Set, cl *client.Client) error {
 			return diaries.Retry(t.Context(), cl)
 		})

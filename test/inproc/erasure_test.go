@@ -315,9 +315,6 @@ func TestErasureOfLongInstances(t *testing.T) {
 		"the later ones live on": {mark: "dear", gone: []string{"zelda-note"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if !test.erased {
-				long.InGate(t)
-			}
 			inBubble(t, func(t *testing.T) {
 				c := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 1})
 				cl := c.Client()

@@ -109,9 +109,6 @@ func TestEveryCallElsewhere(t *testing.T) {
 	t.Parallel()
 	for name, dead := range map[string]bool{"all is well": false, "another shard is dead": true} {
 		t.Run(name, func(t *testing.T) {
-			if dead {
-				long.InGate(t)
-			}
 			inBubble(t, func(t *testing.T) { callElsewhere(t, dead) })
 		})
 	}

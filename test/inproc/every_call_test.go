@@ -62,9 +62,6 @@ func TestEveryCallWithEveryToken(t *testing.T) {
 	t.Parallel()
 	for _, condition := range nodeConditions {
 		t.Run(condition.name, func(t *testing.T) {
-			if condition.slow {
-				long.InGate(t)
-			}
 			inBubble(t, func(t *testing.T) { sendEveryCall(t, condition) })
 		})
 	}

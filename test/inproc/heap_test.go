@@ -52,9 +52,6 @@ func TestMemoryDoesNotGrowWithWhatIsFinished(t *testing.T) {
 		{name: "ended sources", n: long.Pick(50, 200), finish: (*heapServer).endSources},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if c.name != "finished instances" {
-				long.InGate(t)
-			}
 			alone(t, func(t *testing.T) {
 				h := startHeapServer(t)
 				c.finish(h, 0, c.n)

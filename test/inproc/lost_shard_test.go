@@ -33,9 +33,6 @@ func TestALostShard(t *testing.T) {
 		{"empty", 2, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if tc.name != "a parent" {
-				long.InGate(t)
-			}
 			inBubble(t, func(t *testing.T) { loseShard(t, tc.shard, tc.empty) })
 		})
 	}

@@ -84,9 +84,6 @@ func TestARestoreReturnsWhenEveryNodeServes(t *testing.T) {
 	for _, way := range []string{"whole", "resumed", "cancelled", "empty"} {
 		for _, slow := range []string{"a leader of a shard", "a bystander"} {
 			t.Run(fmt.Sprint(way, ", beside ", slow), func(t *testing.T) {
-				if (way == "whole") == (slow == "a bystander") {
-					long.InGate(t)
-				}
 				inBubble(t, func(t *testing.T) { testRestoreServes(t, way, slow == "a bystander") })
 			})
 		}

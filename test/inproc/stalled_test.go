@@ -22,9 +22,6 @@ func TestAReplicaThatAppliesNothingIsBehind(t *testing.T) {
 		{name: "shard 1", group: 1},
 	} {
 		t.Run(fmt.Sprintf("%s/leads=%t", tc.name, tc.leads), func(t *testing.T) {
-			if tc.leads != (tc.group == 1) {
-				long.InGate(t)
-			}
 			inBubble(t, tc.run)
 		})
 	}
