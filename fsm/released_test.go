@@ -27,6 +27,7 @@ const maxFailedTapes = 3
 
 // During an upgrade, replicas of two releases apply the same entries. If this test fails, they would diverge: the change that made it
 // fail must begin at a new feature level. A new recording does not help, since the release makes it.
+// The short form plays every tenth tape of the newest release, and the gate plays all tapes of all releases.
 func TestReleasedEntriesReachTheSameStates(t *testing.T) {
 	files, err := filepath.Glob("testdata/released/*.gob.gz")
 	if err != nil {

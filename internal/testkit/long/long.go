@@ -1,8 +1,8 @@
 // Package long chooses between the short form of a test, which go test runs by default, and its long
 // form, which runs if SPEX_TEST_LONG is 1. The gate, .ci/run, sets SPEX_TEST_GATE to 1, and so runs the cheaper long forms.
 //
-// .ci/run finds the tests with a long form by their calls of this package. So a call stands in the
-// function TestX itself, or in its body testX.
+// .ci/full searches the source for the calls of OnlyOnce. So such a call stands in the function TestX
+// itself, or in its body testX.
 package long
 
 import (
