@@ -37,6 +37,7 @@ func TestWaitingStepsKeepDataAndTime(t *testing.T) {
 			}
 			if dir != "" {
 				c.Close()
+				synctest.Wait() // an attempt that is still on its way must not use up the refusal
 				refuse(reason(typesv1.Reason_REASON_INVALID_ARGUMENT))
 				c = open()
 			} else {
