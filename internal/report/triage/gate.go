@@ -10,8 +10,11 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Gates says which of --fail-on-deviation and --fail-on-unchecked a caller asks for.
+// Gates says which halves of the gate are on: that for deviations, and that for what was not checked.
 type Gates struct{ Deviation, Unchecked bool }
+
+// WholeGate returns the gate with both halves on.
+func WholeGate() Gates { return Gates{Deviation: true, Unchecked: true} }
 
 // Scope adapts Decide to its caller, such as a test run or a drill: which deviations are the caller's, and what else it demands or
 // tolerates. The zero value gives the gates of `spex deviations`.
@@ -25,8 +28,10 @@ type Scope struct {
 	Source string
 	// Tests is set after a run of tests. A step that is still held is lost then, and a list may well have no steps.
 	Tests bool
-	// Notes has the kinds of blind spots that are only shown, and do not fail Gates.Unchecked.
+	// Notes has further kinds of blind spots that are only shown, besides those with BlindSpot.Note.
 	Notes []string
+	// Strict is set if the blind spots with BlindSpot.Note fail too.
+	Strict bool
 	// NoTransition, if set, makes the gates fail unless a step other than a beginning was checked. It is the text of that failure.
 	NoTransition string
 	// Before has an earlier response for each list, in the same order, or is nil. Only the steps since then count for NoTransition and
@@ -88,11 +93,14 @@ func Decide(g Gates, s Scope, lists ...*spexv1.ListDeviationsResponse) (all Reas
 		return nil
 	}
 	anyChecked := slices.ContainsFunc(lists, func(l *spexv1.ListDeviationsResponse) bool { return !l.GetSummary().GetNothingChecked() })
+	if !s.Strict && slices.ContainsFunc(lists, hasRecentSteps) { // the lists may each be about one specification
+		s.Notes = append(slices.Clone(s.Notes), NoSteps)
+	}
 	for i, list := range lists {
 		var reasons Reasons
 		empty := list.GetSummary().GetNothingChecked() && !s.Tests
 		switch {
-		case empty && (g.Unchecked || !anyChecked):
+		case empty && !anyChecked:
 			reasons = Reasons{{Text: list.GetSummary().GetGate()}}
 		case empty && !s.Watched: // a source may have nothing for one of its specifications
 		case g.Deviation && slices.ContainsFunc(list.GetBlindSpots(), IsUnreadOutbox):
@@ -164,8 +172,28 @@ func (s Scope) unchecked(list *spexv1.ListDeviationsResponse) (reasons Reasons) 
 	return reasons
 }
 
-// IsNote reports whether the kind of a blind spot is in s.Notes, so that it is only shown and does not fail Gates.Unchecked.
-func (s Scope) IsNote(b *spexv1.BlindSpot) bool { return slices.Contains(s.Notes, b.GetKind()) }
+// IsNote reports whether a blind spot is only shown, and does not fail the gate.
+func (s Scope) IsNote(b *spexv1.BlindSpot) bool {
+	return b.GetNote() && !s.Strict || slices.Contains(s.Notes, b.GetKind())
+}
+
+// setNotes sets BlindSpot.Note in a response. Nothing has gone unchecked if a rule has had no case, or if one specification is quiet while
+// another one shows that steps arrive.
+func setNotes(resp *spexv1.ListDeviationsResponse) {
+	stepsArrive := hasRecentSteps(resp)
+	for _, b := range AllBlindSpots(resp) {
+		b.Note = b.Kind == RuleNeverRan || b.Kind == NoSteps && stepsArrive
+	}
+}
+
+// hasRecentSteps reports whether a list has a specification with checked steps that is not quiet.
+func hasRecentSteps(list *spexv1.ListDeviationsResponse) bool {
+	spots := AllBlindSpots(list)
+	return slices.ContainsFunc(list.GetChecked(), func(c *spexv1.Checked) bool {
+		isQuiet := func(b *spexv1.BlindSpot) bool { return b.GetKind() == NoSteps && b.GetSpec() == c.GetSpec() }
+		return c.GetSteps() > 0 && !slices.ContainsFunc(spots, isQuiet)
+	})
+}
 
 func (s Scope) tookTransition(lists []*spexv1.ListDeviationsResponse) bool {
 	for i, list := range lists {

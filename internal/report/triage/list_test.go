@@ -117,13 +117,17 @@ func TestHeadlinesAndGates(t *testing.T) {
 	}
 	for _, c := range []struct {
 		when func(*world)
-		// gates has d if --fail-on-deviation fails, and u if --fail-on-unchecked does.
+		// gates has d if the half of the gate for deviations fails, and u if the other half does.
 		headline, gates string
 	}{
 		{func(*world) {}, "No deviations" + checked, ""},
 		{func(w *world) { w.Rules[0].Counts.Unchecked = 3 }, "No deviations" + checked + "; 1 rule not fully checked", "u"},
 		{func(w *world) { w.Rules[0].Counts = &typesv1.RuleCounts{Passed: 999, Unchecked: 1} }, "No deviations" + checked + "; 1 rule not fully checked", "u"},
-		{func(w *world) { w.Rules[0].Rule = &typesv1.Rule{Name: "once", Require: "else"} }, "No deviations" + checked + "; 1 rule never ran", "u"},
+		{func(w *world) { w.Rules[0].Rule = &typesv1.Rule{Name: "once", Require: "else"} }, "No deviations" + checked + "; 1 rule never ran", ""},
+		{func(w *world) { w.Specs["plan"] = Spec{Versions: []*Version{{Number: 1}}} }, "No deviations" + checked + "; 1 specification without recent steps", ""},
+		{func(w *world) { // neither is beside a checked one
+			w.Specs["plan"], w.Checked[0].LastStepTime = Spec{Versions: []*Version{{Number: 1}}}, at(-20)
+		}, "No deviations" + checked + "; 2 specifications without recent steps", "u"},
 		{func(w *world) { w.Checked[0].LastStepTime = at(-20) }, "No deviations" + checked + "; 1 specification without recent steps", "u"},
 		{func(w *world) { w.Specs["order"].Versions[0].Learning = true }, "No deviations" + checked + "; 1 specification still learning", "u"},
 		{func(w *world) { w.Checked[1].Pending = 2 }, "No deviations" + checked + "; 2 steps not judged yet", "u"},
@@ -154,8 +158,9 @@ func TestHeadlinesAndGates(t *testing.T) {
 	} {
 		w := newWorld()
 		c.when(w)
-		s := w.list().Summary
-		if s.Headline != c.headline || (s.Gate != "") != strings.Contains(c.gates, "d") || (s.UncheckedGate != "") != strings.Contains(c.gates, "u") {
+		resp := w.list()
+		s, proved := resp.Summary, Decide(Gates{Deviation: true}, Scope{}, resp)
+		if s.Headline != c.headline || (s.Gate != "") != (c.gates != "") || (proved != nil) != strings.Contains(c.gates, "d") || (s.UncheckedGate != "") != strings.Contains(c.gates, "u") {
 			t.Errorf("%v\nwant %q, and the gates %q", s, c.headline, c.gates)
 		}
 	}

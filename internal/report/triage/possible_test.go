@@ -71,7 +71,7 @@ func TestAKnownPossibleDeviationHidesNoOther(t *testing.T) {
 	resp := w.list()
 
 	const headline = "No deviations in 1,204 steps of 310 instances; 1 possible deviation; known: 1 possible deviation"
-	if s := resp.Summary; s.Headline != headline || s.Possible != 1 || s.Gate != "" || s.UncheckedGate == "" {
+	if s := resp.Summary; s.Headline != headline || s.Possible != 1 || s.Gate == "" || s.UncheckedGate == "" {
 		t.Errorf("the summary is %v", s)
 	}
 	if len(resp.BlindSpots) != 1 {

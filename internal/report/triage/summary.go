@@ -10,7 +10,7 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// summary returns the counts by state, the headline and the results of both gates. list has the deviations of req in all states. resp must
+// summary returns the counts by state, the headline and the result of the gate. list has the deviations of req in all states. resp must
 // already have Checked and its blind spots.
 func (f ListInput) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo) *spexv1.DeviationSummary {
 	s := &spexv1.DeviationSummary{}
@@ -65,7 +65,7 @@ func (f ListInput) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.List
 		s.Gate = "nothing was checked: " + why // Decide takes the words from here
 	}
 	whole := &spexv1.ListDeviationsResponse{Summary: s, Checked: resp.Checked, BlindSpots: resp.BlindSpots}
-	s.Gate = Decide(Gates{Deviation: true}, Scope{}, whole).Text()
+	s.Gate = Decide(WholeGate(), Scope{}, whole).Text()
 	s.UncheckedGate = Decide(Gates{Unchecked: true}, Scope{}, whole).Text()
 	return s
 }
@@ -79,7 +79,7 @@ func WithoutKind(resp *spexv1.ListDeviationsResponse, kind string) {
 	before := clauses()
 	resp.BlindSpots = slices.DeleteFunc(resp.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == kind })
 	s.Headline = strings.Replace(s.Headline, before, clauses(), 1)
-	s.Gate = Decide(Gates{Deviation: true}, Scope{}, resp).Text()
+	s.Gate = Decide(WholeGate(), Scope{}, resp).Text()
 	s.UncheckedGate = Decide(Gates{Unchecked: true}, Scope{}, resp).Text()
 }
 

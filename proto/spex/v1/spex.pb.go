@@ -7269,7 +7269,10 @@ type BlindSpot struct {
 	// When the cluster received the first case, or since when the condition holds. Unset if that is not known.
 	FirstTime *timestamppb.Timestamp `protobuf:"bytes,1403,opt,name=first_time,json=firstTime,proto3" json:"first_time,omitempty"`
 	// For a possible deviation: as in DeviationInfo, but it counts instances.
-	Course        []int64 `protobuf:"varint,1404,rep,packed,name=course,proto3" json:"course,omitempty"`
+	Course []int64 `protobuf:"varint,1404,rep,packed,name=course,proto3" json:"course,omitempty"`
+	// Set if it fails no gate, since it only says that nothing has happened: a rule has had no case, or a specification is quiet while
+	// another one is checked.
+	Note          bool `protobuf:"varint,1500,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7514,6 +7517,13 @@ func (x *BlindSpot) GetCourse() []int64 {
 	return nil
 }
 
+func (x *BlindSpot) GetNote() bool {
+	if x != nil {
+		return x.Note
+	}
+	return false
+}
+
 // Account says what became of the records and requests that one reporter has sent for a specification. A record with several steps counts
 // once for each. judged, ignored and unchecked add up to received.
 type Account struct {
@@ -7639,9 +7649,9 @@ type DeviationSummary struct {
 	Open  uint32 `protobuf:"varint,3,opt,name=open,proto3" json:"open,omitempty"`
 	Known uint32 `protobuf:"varint,4,opt,name=known,proto3" json:"known,omitempty"`
 	Fixed uint32 `protobuf:"varint,5,opt,name=fixed,proto3" json:"fixed,omitempty"`
-	// Why a gate fails: a deviation has `fails`, or nothing was checked. Empty if it passes.
+	// Why the gate fails: a deviation has `fails`, a blind spot that is no note is open or back, or nothing was checked. Empty if it passes.
 	Gate string `protobuf:"bytes,6,opt,name=gate,proto3" json:"gate,omitempty"`
-	// Why a gate that allows no blind spot fails. Empty if there is none.
+	// Why the gate would fail without the deviations. Empty if it would pass.
 	UncheckedGate string `protobuf:"bytes,7,opt,name=unchecked_gate,json=uncheckedGate,proto3" json:"unchecked_gate,omitempty"`
 	// How many deviations have `fails`.
 	Failing uint32 `protobuf:"varint,8,opt,name=failing,proto3" json:"failing,omitempty"`
@@ -12999,7 +13009,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\fOverdueEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01B\r\n" +
-	"\v_beginnings\"\xa9\a\n" +
+	"\v_beginnings\"\xbe\a\n" +
 	"\tBlindSpot\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x12\n" +
@@ -13039,7 +13049,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"first_time\x18\xfb\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\tfirstTime\x12\x17\n" +
 	"\x06course\x18\xfc\n" +
-	" \x03(\x03R\x06course\"\xcf\x04\n" +
+	" \x03(\x03R\x06course\x12\x13\n" +
+	"\x04note\x18\xdc\v \x01(\bR\x04note\"\xcf\x04\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12\x1a\n" +
 	"\breporter\x18\x02 \x01(\tR\breporter\x12\x1a\n" +

@@ -295,15 +295,15 @@ func (c *logCheck) outcome(s *logcheck.Summary) error {
 	if n := s.Findings[logcheck.Refused]; n > 0 {
 		return fmt.Errorf("%s could not be checked to the end", cli.Plural(n, "instance"))
 	}
-	return c.gate(s, s.List().GetSummary())
+	return c.gate(s, s.List())
 }
 
 // gate returns an error if the exit status must be 1.
-func (c *logCheck) gate(s *logcheck.Summary, list *spexv1.DeviationSummary) error {
-	if list.GetFailing() > 0 && s.Deviating > 0 {
+func (c *logCheck) gate(s *logcheck.Summary, list *spexv1.ListDeviationsResponse) error {
+	if list.GetSummary().GetFailing() > 0 && s.Deviating > 0 {
 		return cli.AnswerNo("deviations in %d of %s", s.Deviating, cli.Plural(s.Cases, "instance"))
 	}
-	if c.unchecked && c.clock.wanted && c.clock.untimed > 0 && list.GetUncheckedGate() == "" {
+	if c.unchecked && c.clock.wanted && c.clock.untimed > 0 && list.GetSummary().GetUncheckedGate() == "" {
 		return cli.AnswerNo("not everything was checked: %s without a time", cli.Plural(c.clock.untimed, "step"))
 	}
 	return view.Gates{Deviation: true, Unchecked: c.unchecked}.Check(list)

@@ -156,7 +156,7 @@ func (m *mappingCheck) run(ctx context.Context, node suite.Node, dir string) err
 		return err
 	}
 	m.clock.note(m.app, "")
-	return cmp.Or(ingestcmd.CheckCounts(view.Gates{Deviation: true, Unchecked: m.unchecked}, counts), m.gate(summary, list.Summary))
+	return cmp.Or(ingestcmd.CheckCounts(view.Gates{Deviation: true, Unchecked: m.unchecked}, counts), m.gate(summary, list))
 }
 
 func (m *mappingCheck) ingest(ctx context.Context, dir string) (ingest.Counts, error) {

@@ -181,7 +181,7 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 	for _, b := range triage.AllBlindSpots(resp) {
 		if one && b.GetId() == req.GetIds()[0] {
 			err := a.Emit([]view.BlindSpotJSON{view.BlindSpotToJSON(b)}, func(w io.Writer, p cli.Painter) { drawBlindSpot(w, p, b, resp) })
-			return cmp.Or(err, f.gates.Check(resp.GetSummary()))
+			return cmp.Or(err, f.gates.Check(resp))
 		}
 	}
 	if one && len(resp.GetList())+len(resp.GetFailures()) == 0 {
@@ -241,7 +241,7 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 	if failures := resp.GetFailures(); len(failures) > 0 {
 		return &client.PartialError{Failures: failures}
 	}
-	return f.gates.Check(resp.GetSummary())
+	return f.gates.Check(resp)
 }
 
 // selectBlindSpots returns the list for the text: resp with only those blind spots that match the filters of req, or say that the list is

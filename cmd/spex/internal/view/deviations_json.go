@@ -13,8 +13,8 @@ type VerdictJSON struct {
 	Known         uint32          `json:"known"`                        // those that somebody answers for
 	Fixed         uint32          `json:"fixed"`                        // those that have not happened since they were fixed
 	Possible      uint32          `json:"possible"`                     // possible deviations that are open or back; they stand among the `blind_spots`
-	Gate          *string         `json:"gate"`                         // why --fail-on-deviation fails; null if it passes
-	UncheckedGate *string         `json:"unchecked_gate"`               // why --fail-on-unchecked fails; null if it passes
+	Gate          *string         `json:"gate"`                         // why the gate fails; null if it passes
+	UncheckedGate *string         `json:"unchecked_gate"`               // why it would fail without the deviations; null if it would pass
 	Checked       []checkedJSON   `json:"checked"`                      // by specification
 	BlindSpots    []BlindSpotJSON `json:"blind_spots"`                  // what was not checked, and is open or back
 	Marked        []BlindSpotJSON `json:"marked_blind_spots,omitempty"` // what was not checked, and is known or fixed
@@ -49,10 +49,11 @@ type BlindSpotJSON struct {
 	Instances uint64   `json:"instances,omitempty"` // how many instances are in doubt now
 	Examples  []string `json:"examples,omitempty"`  // the instances of the newest cases
 
-	Title     string   `json:"title"`      // what was not checked, in a few words
-	Task      string   `json:"task"`       // what there is to do: `wait`, `send`, `report`, `specification` or `accept`
-	Advice    string   `json:"advice"`     // how to do it, in one sentence
-	FirstTime JSONTime `json:"first_time"` // when the cluster received its first case, or since when it holds; null if that is not known
+	Title     string   `json:"title"`          // what was not checked, in a few words
+	Task      string   `json:"task"`           // what there is to do: `wait`, `send`, `report`, `specification` or `accept`
+	Advice    string   `json:"advice"`         // how to do it, in one sentence
+	FirstTime JSONTime `json:"first_time"`     // when the cluster received its first case, or since when it holds; null if that is not known
+	Note      bool     `json:"note,omitempty"` // it fails no gate: a rule has had no case, or a specification is quiet beside a checked one
 
 	Possible *PossibleJSON `json:"possible,omitempty"` // only if it is a possible deviation; `count` is then the number of its instances
 }
@@ -63,7 +64,7 @@ func BlindSpotToJSON(b *spexv1.BlindSpot) BlindSpotJSON {
 		Kind: b.GetKind(), Spec: b.GetSpec(), Rule: b.GetRule(), Text: b.GetText(), Why: b.GetExample().GetExplanation(), Count: b.GetCount(), Total: b.GetTotal(),
 		Source: b.GetSource(), ID: b.GetId(), State: b.GetState(), Group: b.GetGroup(), Remedy: b.GetRemedy(), Reporter: b.GetReporter(), Reason: b.GetReason(),
 		Where: b.GetWhere(), Instances: b.GetInstances(), Examples: cli.MapSlice(b.GetOccurrences(), (*spexv1.Occurrence).GetInstance),
-		Title: b.GetTitle(), Task: b.GetTask(), Advice: b.GetAdvice(), FirstTime: TimeJSON(b.GetFirstTime()),
+		Title: b.GetTitle(), Task: b.GetTask(), Advice: b.GetAdvice(), FirstTime: TimeJSON(b.GetFirstTime()), Note: b.GetNote(),
 	}
 	if IsPossible(b) {
 		out.Possible = new(PossibleToJSON(b.GetPossible()))

@@ -35,14 +35,14 @@ func TestAGateWaitsForFindingsToSettle(t *testing.T) {
 				resp := &spexv1.ListDeviationsResponse{Summary: &spexv1.DeviationSummary{}}
 				if time.Since(begin) < c.withdrawn {
 					resp.BlindSpots = []*spexv1.BlindSpot{{Kind: triage.Unsettled, Total: c.failing, Since: timestamppb.Now()}}
-					resp.Summary.Gate, resp.Summary.UncheckedGate = strings.Repeat("open", int(c.failing)), "not settled"
+					resp.Summary.Failing = uint32(c.failing)
 				}
 				return resp, nil
 			}
 			var stderr strings.Builder
 			resp, _ := awaitSettled(t.Context(), &cli.App{Stderr: &stderr}, &spexv1.ListDeviationsRequest{}, list, c.gates.waits)
 			waited := time.Since(begin)
-			if (c.gates.Check(resp.GetSummary()) == nil) != c.passes || waited < c.least || waited > c.least+time.Second || (stderr.Len() > 0) != (waited > noteAfter) {
+			if (c.gates.Check(resp) == nil) != c.passes || waited < c.least || waited > c.least+time.Second || (stderr.Len() > 0) != (waited > noteAfter) {
 				t.Errorf("%s: %v after %s, and it has said %q", name, resp, waited, stderr.String())
 			}
 		})

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
@@ -19,22 +20,42 @@ import (
 // Gates are the flags by which a command fails for the list of deviations.
 type Gates triage.Gates
 
-// Flags adds the flags to a command.
+// Flags adds the flags to a command, with the present values of g as their defaults. --fail-on-deviation switches the whole gate, unless
+// --fail-on-unchecked is given too.
 func (g *Gates) Flags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&g.Deviation, "fail-on-deviation", false, "exit with status 1 for a deviation that is open or back, unless on_error accepts it; for a source that is not read; or if nothing was checked")
-	cmd.Flags().BoolVar(&g.Unchecked, "fail-on-unchecked", false, "exit with status 1 for a possible deviation, or if anything else was not checked, unless that is known or fixed")
+	const deviation, unchecked = "fail-on-deviation", "fail-on-unchecked"
+	flags := cmd.Flags()
+	flags.BoolVar(&g.Deviation, deviation, g.Deviation, "exit with status 1 for an open deviation, for an open entry under NOT CHECKED, or if nothing was checked")
+	flags.BoolVar(&g.Unchecked, unchecked, g.Unchecked, "with =false, the entries under NOT CHECKED do not fail; by default, this follows --fail-on-deviation")
+	whole := flags.Lookup(deviation)
+	whole.Value = afterSet{whole.Value, func() {
+		if !flags.Changed(unchecked) {
+			g.Unchecked = g.Deviation
+		}
+	}}
 }
+
+// afterSet is a flag's value that calls a function whenever it has been set.
+type afterSet struct {
+	pflag.Value
+	then func()
+}
+
+func (v afterSet) Set(text string) error {
+	defer v.then()
+	return v.Value.Set(text)
+}
+
+// IsBoolFlag makes the help leave out the default false.
+func (afterSet) IsBoolFlag() bool { return true }
 
 // Any reports whether a gate is asked for.
 func (g Gates) Any() bool { return g.Deviation || g.Unchecked }
 
-// Check returns the error of a command whose gate fails, or nil. The summary has what triage.Decide says of the whole list.
-func (g Gates) Check(s *spexv1.DeviationSummary) error {
-	switch {
-	case g.Deviation && s.GetGate() != "":
-		return cli.AnswerNo("%s", s.GetGate())
-	case g.Unchecked && s.GetUncheckedGate() != "":
-		return cli.AnswerNo("%s", s.GetUncheckedGate())
+// Check returns the error of a command whose gate fails for a whole list, or nil.
+func (g Gates) Check(list *spexv1.ListDeviationsResponse) error {
+	if reasons := triage.Decide(triage.Gates(g), triage.Scope{}, list); len(reasons) > 0 {
+		return cli.AnswerNo("%s", reasons.Text())
 	}
 	return nil
 }
