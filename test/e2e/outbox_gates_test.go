@@ -62,6 +62,73 @@ func (s *outboxScene) dev() {
 	}
 }
 
+// secondOutbox is the value of --outbox for the database of addDatabase.
+const secondOutbox = "--outbox=spex_outbox@SHIPPING_URL"
+
+// addDatabase returns the database of a second service.
+func (s *outboxScene) addDatabase() *outboxDatabase {
+	d := s.newDatabase(s.T)
+	s.spex.env = append(s.spex.env, "SHIPPING_URL="+d.relayURL)
+	return d
+}
+
+// devWithTwoDatabases: one service takes the payments, and the other ships at once. Each fault is the last row behind a backlog.
+func (s *outboxScene) devWithTwoDatabases() {
+	shipping := s.addDatabase()
+	suite := func(last *outboxDatabase, rows ...string) result {
+		return s.runDev(func() {
+			for i := range 20 {
+				id := fmt.Sprint("shared-", i)
+				s.insert(beginRow("order", id), payRow(id))
+				shipping.insert(shipRow(id))
+			}
+			s.must(last.uncommitted(append(backlogRows(300), rows...)...).Commit())
+		}, secondOutbox)
+	}
+	s.wantResult(suite(shipping), 0, "No deviations in 960 steps of 320 instances")
+	s.wantResult(suite(shipping, shipRow("shared-7")), 1, "shared-7")
+	s.wantResult(suite(s.outboxDatabase, payRow("shared-8")), 1, "shared-8")
+
+	shipping.insert(orderRows("earlier")...)
+	r := s.spex.startSpex("dev", "--spec", s.specFile(), "--outbox", "spex_outbox", secondOutbox, "--", "true").wait()
+	s.wantResult(r, 3, "if SHIPPING_URL names the database of your tests, run 'DELETE FROM spex_outbox'")
+}
+
+func (s *outboxScene) devWithTwoTables() {
+	s.createOutbox("other")
+	correct := func() { s.insert(orderRows("a")...) }
+	s.wantResult(s.runDev(correct, "--outbox", "other", "--outbox", "other"), 0, "The outbox other has had no steps")
+	s.wantResult(s.runDev(func() { s.insert(append(orderRows("a"), payRow("a"))...) }, "--outbox", "other"), 1, "1 deviation")
+}
+
+// devWithLateSecondDatabase: the suite creates the table in which its orders begin, so their last steps are read first.
+func (s *outboxScene) devWithLateSecondDatabase() {
+	second := s.addDatabase()
+	second.exec("drop table spex_outbox")
+	r := s.runDev(func() {
+		wait(2 * time.Second)
+		second.createOutbox("spex_outbox")
+		second.insert(beginRow("order", "a"), payRow("a"))
+		s.insert(shipRow("a"))
+	}, secondOutbox)
+	s.wantResult(r, 0, "No deviations in 3 steps of 1 instance")
+}
+
+// devWithUnreadSecondOutbox: the first outbox has a correct order, which must not be enough.
+func (s *outboxScene) devWithUnreadSecondOutbox() {
+	for url, says := range map[string]string{
+		strings.Replace(s.relayURL, ":secret@", ":topsecret@", 1): "correct SHIPPING_URL",
+		s.relayURL: "another relay reads this table",
+	} {
+		s.spex.env = append(s.spex.env, "SHIPPING_URL="+url)
+		r := s.runDev(func() { s.deliver(orderRows("a")...) }, secondOutbox)
+		s.wantResult(r, 3, says)
+		if strings.Contains(r.stdout+r.stderr, "secret") {
+			s.Errorf("the output has a password:\n%s%s", r.stdout, r.stderr)
+		}
+	}
+}
+
 // devWithNewDatabase: the suite drops its database after each goroutine of the relay has used a connection.
 func (s *outboxScene) devWithNewDatabase() {
 	suite := func(rows ...string) result {

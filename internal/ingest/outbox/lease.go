@@ -98,7 +98,7 @@ func (l *lease) claim(ctx context.Context, keep bool) (label, error) {
 }
 
 var errSplit = errors.New("one database server answers the reads and another takes the writes, and Spex needs the primary for both: " +
-	"let " + URLVariable + " lead to the primary, and not to a proxy that sends reads to a replica")
+	"let the URL lead to the primary, and not to a proxy that sends reads to a replica")
 
 // read returns the row, and makes sure that a new server is the one that gets the writes. A replica need not be read-only, but each
 // proxy sends a locking read to the primary.

@@ -67,10 +67,10 @@ func mysqlCovering(numbers []int64) string {
 	return "(" + strings.Join(terms, " or ") + ")"
 }
 
-func mysqlTable(text string) (Table, error) {
+func mysqlTable(variable, text string) (Table, error) {
 	config, err := parseMySQL(text)
 	if err != nil {
-		return Table{}, fmt.Errorf("the environment variable %s: %w", URLVariable, err)
+		return Table{}, fmt.Errorf("the environment variable %s: %w", variable, err)
 	}
 	connector, err := mysql.NewConnector(config)
 	if err != nil {

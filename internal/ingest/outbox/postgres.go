@@ -62,8 +62,8 @@ func postgresMicros(time string) string {
 const postgresSettings = `set transaction isolation level read committed; set local statement_timeout = '30s';
 set local enable_seqscan = off; set local enable_bitmapscan = off; set local jit = off; `
 
-func postgresTable(url string) (Table, error) {
-	config, err := postgres.ParseURL(URLVariable, url)
+func postgresTable(variable, url string) (Table, error) {
+	config, err := postgres.ParseURL(variable, url)
 	if err != nil {
 		return Table{}, err
 	}

@@ -46,7 +46,7 @@ func (s *session) attempt(ctx context.Context, statement string) ([][]string, er
 	if s.conn == nil {
 		conn, err := s.connect(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("connect to the database: %w", err)
+			return nil, fmt.Errorf("connect to the database: %w", s.advise(err))
 		}
 		s.conn = conn
 		s.connections++

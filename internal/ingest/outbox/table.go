@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -14,7 +15,7 @@ import (
 const (
 	// DefaultTable is the usual name of the table.
 	DefaultTable = "spex_outbox"
-	// URLVariable is the environment variable with the connection string.
+	// URLVariable is the usual environment variable with the connection string.
 	URLVariable = "DATABASE_URL"
 	// answerTime is how long a server may take for a statement.
 	answerTime = 30 * time.Second
@@ -79,31 +80,45 @@ func SQL(kind, table string) (string, error) {
 // A Table says where an outbox is.
 type Table struct {
 	*dialect
-	name, quoted, database string
-	connect                func(context.Context) (connection, error)
+	name, quoted, database, variable string
+	connect                          func(context.Context) (connection, error)
 	// hasMoved reports whether new connections lead to another primary than one that is open. It is for source.WritesMaybe.
 	hasMoved func(context.Context, connection) bool
 }
 
-// NewTable checks the name of a table and a connection string. No error quotes the string.
-func NewTable(name, url string) (t Table, err error) {
-	switch {
+var variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+
+// NewTable returns the table at a place, which is TABLE or TABLE@VARIABLE. env gives the connection string in that variable, by default in
+// URLVariable. No error quotes the string, also if it stands in the place.
+func NewTable(place string, env func(variable string) string) (t Table, err error) {
+	name, variable, found := strings.Cut(place, "@")
+	if !found {
+		variable = URLVariable
+	}
+	switch url := env(variable); {
+	case !tableName.MatchString(name) || !variableName.MatchString(variable):
+		err = fmt.Errorf("give the name of the table, such as %s or SCHEMA.%[1]s, and put the connection string into %s. "+
+			"To read it from another environment variable, write %[1]s@VARIABLE, without a $", DefaultTable, URLVariable)
 	case url == "":
-		err = fmt.Errorf("the environment variable %s is empty: set it to postgres://USER:PASSWORD@HOST:5432/DATABASE or %s", URLVariable, mysqlExample)
-	case strings.Contains(name, "://"):
-		err = fmt.Errorf("give the name of the table, such as %s, and put the connection string into %s", DefaultTable, URLVariable)
+		err = fmt.Errorf("the environment variable %s is empty: set it to postgres://USER:PASSWORD@HOST:5432/DATABASE or %s", variable, mysqlExample)
 	case mysqlScheme.MatchString(url):
-		t, err = mysqlTable(url)
+		t, err = mysqlTable(variable, url)
 	default:
-		t, err = postgresTable(url)
+		t, err = postgresTable(variable, url)
 	}
 	if err != nil {
 		return Table{}, err
 	}
-	t.name = name
+	t.name, t.variable = name, variable
 	t.quoted, err = t.quoteTable(name)
 	return t, err
 }
+
+// Name returns the name of the table in its database.
+func (t Table) Name() string { return t.name }
+
+// Variable returns the name of the environment variable with the connection string.
+func (t Table) Variable() string { return t.variable }
 
 // A connection runs each statement as a transaction that reads committed rows. Values come as text, and null as "".
 type connection interface {
@@ -119,6 +134,14 @@ type mistake struct {
 
 func (m mistake) Error() string { return m.error.Error() + ": " + m.advice }
 func (m mistake) Unwrap() error { return m.error }
+
+// advise lets the advice of a mistake name the table's own variable.
+func (t Table) advise(err error) error {
+	if m, ok := errors.AsType[mistake](err); ok && t.variable != URLVariable {
+		return mistake{m.error, strings.ReplaceAll(m.advice, URLVariable, t.variable)}
+	}
+	return err
+}
 
 // The advice of mistakes.
 const (

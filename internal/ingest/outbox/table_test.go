@@ -5,6 +5,9 @@ import (
 	"testing"
 )
 
+// everywhere returns an environment in which each variable has the URL.
+func everywhere(url string) func(string) string { return func(string) string { return url } }
+
 func TestNoErrorQuotesAPassword(t *testing.T) {
 	for _, tt := range []struct{ table, url, says string }{
 		{DefaultTable, "", "is empty"},
@@ -17,9 +20,16 @@ func TestNoErrorQuotesAPassword(t *testing.T) {
 		{DefaultTable, "mysql://u:secret@host/shop?ssl-ca=/secret", "no readable file"},
 		{DefaultTable, "postgres://u:1/secret@host/shop", "%2F"},
 		{"postgres://u:secret@host/shop", "postgres://host/shop", "name of the table"},
-		{`a"; drop table orders`, "postgres://host/shop", "no name of a table"},
+		{`a"; drop table orders`, "postgres://host/shop", "name of the table"},
+		{"host=db password=secret", "postgres://host/shop", "name of the table"},
+		{"u:secret@host", "postgres://host/shop", "name of the table"},
+		{"steps@postgres://u:secret@host/shop", "postgres://host/shop", "without a $"},
+		{"steps@", "postgres://host/shop", "without a $"},
+		{"steps@PAY_URL", "", "PAY_URL is empty"},
+		{"steps@PAY_URL", "postgres://u:1/secret@host/shop", "PAY_URL"},
+		{"steps@PAY_URL", "mysql://u:secret@host", "PAY_URL"},
 	} {
-		_, err := NewTable(tt.table, tt.url)
+		_, err := NewTable(tt.table, everywhere(tt.url))
 		if err == nil || !strings.Contains(err.Error(), tt.says) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s at %s: %v", tt.table, tt.url, err)
 		}
@@ -32,7 +42,7 @@ func TestOutboxesHaveNamesOfTheirOwn(t *testing.T) {
 		{"billing.steps", "mariadb://u:p%40@host/shop?pool=5", "", "outbox.shop.billing.steps"},
 		{DefaultTable, "mysql://host/shop", "eu", "outbox.eu"},
 	} {
-		table, err := NewTable(tt.table, tt.url)
+		table, err := NewTable(tt.table, everywhere(tt.url))
 		if got := (Config{Table: table, Name: tt.name}).SourceName(); err != nil || got != tt.want {
 			t.Errorf("%s at %s is called %q: %v", tt.table, tt.url, got, err)
 		}

@@ -9,7 +9,7 @@ import (
 
 func TestAMisspeltTLSOptionIsNeverIgnored(t *testing.T) {
 	refused := func(url string) {
-		if _, err := NewTable(DefaultTable, url); err == nil {
+		if _, err := NewTable(DefaultTable, everywhere(url)); err == nil {
 			t.Errorf("%s is taken", url)
 		}
 	}

@@ -16,9 +16,8 @@ import (
 
 // OutboxOptions choose an outbox in the place of a mapping.
 type OutboxOptions struct {
-	// Table is empty without an outbox. ForTests allows for a database that is dropped or created while the relay runs.
-	Table    string
-	ForTests bool
+	// Table is empty without an outbox.
+	Table string
 
 	name  string
 	specs []string
@@ -46,15 +45,12 @@ func (o *OutboxOptions) checkArguments(cmd *cobra.Command, args []string) error 
 
 // Mapping returns the mapping that stands for the outbox.
 func (o *OutboxOptions) Mapping(a *cli.App) (*mapping.Mapping, error) {
-	table, err := outbox.NewTable(o.Table, a.Env(outbox.URLVariable))
+	table, err := outbox.NewTable(o.Table, a.Env)
 	if err != nil {
 		return nil, cli.Usagef("--outbox: %v", err)
 	}
-	if o.ForTests {
-		table = table.WithBriefConnections()
-	}
 	specs := slices.Compact(slices.Sorted(slices.Values(o.specs)))
-	m := mapping.OfOutbox(outbox.Config{Table: table, Name: o.name, Namespace: a.Namespace(), Specs: specs, Patient: o.ForTests})
+	m := mapping.OfOutbox(outbox.Config{Table: table, Name: o.name, Namespace: a.Namespace(), Specs: specs})
 	if err := spec.CheckSource("--outbox-name", m.Name); err != nil {
 		return nil, cli.Usagef("%v", err)
 	}
@@ -71,7 +67,8 @@ func NewOutboxCommand(a *cli.App) *cobra.Command {
 docs/outbox.md shows how.
 
 The relay reads DATABASE_URL, and opens up to three connections. The URL may begin as your
-framework writes it, such as postgresql+psycopg:// or mysql2://.
+framework writes it, such as postgresql+psycopg:// or mysql2://. To read the URL from another
+environment variable, write the table as TABLE@VARIABLE, such as spex_outbox@BILLING_URL.
 
 PostgreSQL takes its usual parameters, such as sslmode=verify-full. Parameters that tune a
 framework's pool are ignored. PgBouncer may pool sessions or transactions. For a table outside
@@ -155,7 +152,7 @@ that of DATABASE_URL. To send a row again, correct it, and set its column refuse
 		if *limit < 1 {
 			return cli.Usagef("--limit must be at least 1")
 		}
-		table, err := outbox.NewTable(*name, a.Env(outbox.URLVariable))
+		table, err := outbox.NewTable(*name, a.Env)
 		if err != nil {
 			return cli.Usagef("%v", err)
 		}
@@ -167,7 +164,7 @@ that of DATABASE_URL. To send a row again, correct it, and set its column refuse
 		for _, row := range rows {
 			list.Rows = append(list.Rows, outboxRowJSON(row))
 		}
-		return a.Emit(list, func(w io.Writer, _ cli.Painter) { list.draw(w, *name) })
+		return a.Emit(list, func(w io.Writer, _ cli.Painter) { list.draw(w, table.Name()) })
 	}
 	return cmd
 }

@@ -79,7 +79,7 @@ var scope = triage.Scope{
 }
 
 // nothingInOutbox takes the place of scope.NoTransition with --outbox.
-const nothingInOutbox = "nothing was checked (beginnings do not count): commit steps to the outbox at DATABASE_URL, for a --spec with 'model: specification'"
+const nothingInOutbox = "nothing was checked (beginnings do not count): commit steps to the outbox, for a --spec with 'model: specification'"
 
 // judge returns the lines of the result.
 func (o *Options) judge(all []standing) (findings []findingJSON) {
@@ -110,7 +110,7 @@ func (o *Options) judge(all []standing) (findings []findingJSON) {
 	}
 	if !checked {
 		text := scope.NoTransition
-		if o.outbox.Table != "" {
+		if len(o.outboxes) > 0 {
 			text = nothingInOutbox
 		}
 		findings = append(findings, findingJSON{Kind: kindUnchecked, Name: "steps were checked", Text: text, Fails: reasons.Idle() != ""})

@@ -8,14 +8,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 )
 
@@ -27,7 +25,7 @@ type Options struct {
 	// Command is the program with its arguments.
 	Command []string
 
-	outbox          ingest.OutboxOptions
+	outboxes        []string
 	junit           string
 	expireDeadlines bool
 	gates           view.Gates
@@ -37,7 +35,8 @@ type Options struct {
 func (o *Options) Flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&o.junit, "junit", "", "with a command: also write the result to this `file`, as JUnit XML")
-	f.StringVar(&o.outbox.Table, "outbox", "", "with a command: deliver and delete the steps in this `table` of the database at DATABASE_URL, and wait until it is empty")
+	f.StringArrayVar(&o.outboxes, "outbox", nil, "with a command: deliver and delete the steps in this `table` of the database at DATABASE_URL, and wait until it is empty; "+
+		"repeat it for more outboxes, as TABLE@VARIABLE if another variable has the URL")
 	f.BoolVar(&o.expireDeadlines, "expire-deadlines", false, "with a command: count the deadlines and timeouts that are open at its end as missed")
 	f.BoolVar(&o.gates.Deviation, "fail-on-deviation", true, "with a command: exit with status 1 for a deviation, or if nothing was checked")
 	f.BoolVar(&o.gates.Unchecked, "fail-on-unchecked", false, "with a command: exit with status 1 for a possible deviation, or if anything else was not checked, except for a rule whose case did not come up")
@@ -45,7 +44,7 @@ func (o *Options) Flags(cmd *cobra.Command) {
 
 // CheckUnused returns an error if a flag is given that needs a command.
 func (o *Options) CheckUnused() error {
-	if o.outbox.Table != "" {
+	if len(o.outboxes) > 0 {
 		return cli.Usagef("--outbox needs a command: add one after --, or run 'spex ingest --outbox' beside spex dev")
 	}
 	if o.junit != "" || o.expireDeadlines || o.gates.Unchecked {
@@ -59,14 +58,10 @@ func (o *Options) Run(ctx context.Context, a *cli.App, node Node) error {
 	if err := node.prepareQueue(); err != nil {
 		return err
 	}
-	read := func() ([]standing, error) { return node.read(ctx, a) }
-	if o.outbox.Table != "" {
-		r, err := o.startRelay(ctx, a, node)
-		if err != nil {
-			return err
-		}
-		defer r.stop()
-		read = func() ([]standing, error) { return r.read(ctx, a, node) }
+	relays, err := startRelays(ctx, a, node, o.outboxes)
+	defer relays.stop()
+	if err != nil {
+		return err
 	}
 	status, err := o.execute(ctx, a, node)
 	if err != nil {
@@ -79,7 +74,7 @@ func (o *Options) Run(ctx context.Context, a *cli.App, node Node) error {
 	if ctx.Err() != nil {
 		return cmp.Or(failed, ctx.Err())
 	}
-	err = o.report(ctx, a, node, status, read)
+	err = o.report(ctx, a, node, status, relays)
 	if failed != nil && err != nil {
 		a.Notef("spex: %v", err)
 	}
@@ -109,11 +104,11 @@ func (o *Options) execute(ctx context.Context, a *cli.App, node Node) (int, erro
 }
 
 // report judges what the command has sent, and writes the result.
-func (o *Options) report(ctx context.Context, a *cli.App, node Node, status int, read func() ([]standing, error)) error {
+func (o *Options) report(ctx context.Context, a *cli.App, node Node, status int, relays relays) error {
 	if err := node.sendQueued(ctx); err != nil {
 		return fmt.Errorf("send the steps that the command has left in its queue: %w", err)
 	}
-	all, err := read()
+	all, err := relays.read(ctx, a, node)
 	if err != nil {
 		return fmt.Errorf("read the deviations: %w", err)
 	}
@@ -121,8 +116,6 @@ func (o *Options) report(ctx context.Context, a *cli.App, node Node, status int,
 	if err := errors.Join(a.Emit(result, o.drawing(all)), o.writeJUnit(result)); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(result.Findings, func(f findingJSON) bool { return f.Text == nothingInOutbox }) {
-		a.Notef("Tests that roll back, or that have databases of their own, leave no steps in the outbox: see docs/outbox.md.")
-	}
+	relays.noteIdle(a)
 	return result.verdict()
 }
