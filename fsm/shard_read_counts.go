@@ -113,7 +113,6 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 					counts[recordstore.BucketKey{
 						Spec:      h.Summary.Spec,
 						State:     strings.Clone(in.State),
-						Flags:     recordstore.HasUncheckedReasons,
 						Unchecked: s.judge.Spec(in.Spec).UncheckedReasonsOf(in),
 					}]++
 				}
@@ -122,7 +121,7 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 	}
 	s.withReadLock(func() {
 		s.records.EachBucket(namespace, spec, func(c *recordstore.BucketKey, n int) {
-			counts[recordstore.BucketKey{Spec: c.Spec, State: c.State, Flags: c.Flags & recordstore.HasUncheckedReasons, Unchecked: c.Unchecked}] += n
+			counts[recordstore.BucketKey{Spec: c.Spec, State: c.State, Unchecked: c.Unchecked}] += n
 		})
 		for c, n := range counts {
 			// A version of a specification may have been dropped since its overdue instances were read above.
@@ -130,12 +129,11 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 				continue
 			}
 			version, d := s.judge.Spec(c.Spec), c.Unchecked
-			unknown := !c.Flags.Has(recordstore.HasUncheckedReasons) && !version.IsFinal(c.State)
-			if d == (judge.UncheckedReasons{}) && !unknown {
+			if d == (judge.UncheckedReasons{}) {
 				continue
 			}
 			list = append(list, ledger.Doubt{
-				Spec: c.Spec.Name, Version: c.Spec.Version, State: c.State, Instances: uint64(n), Unknown: unknown,
+				Spec: c.Spec.Name, Version: c.Spec.Version, State: c.State, Instances: uint64(n),
 				Unchecked:         version.RuleSet.Names(d.UncheckedRules),
 				OrderUnknown:      d.Flags&judge.UncheckedOrder != 0,
 				ImpossibleTime:    d.Flags&judge.UncheckedTime != 0,
@@ -154,9 +152,16 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 	return list
 }
 
-// CountHeld returns how many held steps of a namespace may be meant for the specification spec. A step whose instance has yet to begin need
-// not say for which specification it is.
-func (s *Shard) CountHeld(namespace, spec string) (n uint64) {
+// HeldCount counts steps that wait for their causes, or for their instance to begin.
+type HeldCount struct {
+	Steps uint64
+	// Since is when the oldest of them arrived, in Unix nanoseconds.
+	Since int64
+}
+
+// CountHeld counts the held steps of a namespace that may be meant for the specification spec, or all of them if spec is empty. A step whose
+// instance has yet to begin need not name its specification.
+func (s *Shard) CountHeld(namespace, spec string) (c HeldCount) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	s.held.Ascend(&heldSteps{key: machine.Key{Namespace: namespace}}, func(h *heldSteps) bool {
@@ -164,34 +169,27 @@ func (s *Shard) CountHeld(namespace, spec string) (n uint64) {
 			return false
 		}
 		for _, st := range h.steps {
-			if scopeOf(st.cmd).Has(spec) {
-				n++
+			if spec == "" || scopeOf(st.cmd).Has(spec) {
+				c = HeldCount{c.Steps + 1, min(cmp.Or(c.Since, st.arrived), st.arrived)}
 			}
 		}
 		return true
 	})
-	return n
+	return c
 }
 
-// Unjudged counts the steps of a namespace that have no verdict yet. pending has those that await the verdict of a learned model, by the
-// name of their specification. held counts those that wait for their causes, or for their instance to begin.
-func (s *Shard) Unjudged(namespace string) (pending map[string]uint64, held uint64) {
+// CountPending counts the steps of a namespace that await the verdict of a learned model, by the name of their specification.
+func (s *Shard) CountPending(namespace string) map[string]uint64 {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	pending = map[string]uint64{}
+	pending := map[string]uint64{}
 	s.judge.Awaiting.Scan(func(w *judge.AwaitingStep) bool {
 		if w.Spec.Namespace == namespace {
 			pending[w.Spec.Name]++
 		}
 		return true
 	})
-	s.held.Scan(func(h *heldSteps) bool {
-		if h.key.Namespace == namespace {
-			held += uint64(len(h.steps))
-		}
-		return true
-	})
-	return pending, held
+	return pending
 }
 
 // Tallies returns how often each transition of a specification was taken on the shard. If series is set, it adds the counts for each minute

@@ -140,6 +140,30 @@ func TestARecoveryIsARestore(t *testing.T) {
 	})
 }
 
+func TestARecoveryIsCountedBeyondItsInstances(t *testing.T) {
+	for level, want := range map[uint32]uint64{feature.RestoredGone - 1: 0, feature.RestoredGone: 1} {
+		r := newRental(t, "rental", level)
+		play := func(words ...string) {
+			r.apply(timedLine(args{Scenario: &scenario{T: t, Now: r.now}, Words: words}, r.shard))
+		}
+		play("init", "before", "rental:1", "t=1s")
+		r.apply(recoverCommand(1))
+		play("init", "after", "rental:1", "t=1s")
+		play("delete", "before")
+		play("delete", "after")
+		var got uint64
+		entries, _ := r.shard.Ledger("default", "rental")
+		for _, e := range entries {
+			if outcome, _ := e.Outcome(); outcome == ledger.RestoredGone && e.Last == r.shard.restore.Ended {
+				got += e.Count
+			}
+		}
+		if got != want || r.shard.liveCount != 0 {
+			t.Errorf("level %d: %d instances are counted and %d left, want %d and none", level, got, r.shard.liveCount, want)
+		}
+	}
+}
+
 func TestARecoveryMarksInBoundedEntries(t *testing.T) {
 	long.InGate(t)
 	const instances = 2*maxRecoverRecords + 7

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/deviationsum"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -426,11 +427,15 @@ func (j *Judge) reportOfPossible(key machine.Key, in *Instance, d *possible.Devi
 }
 
 // CountInstanceEnd records that the live instance of rec is being removed from the shard. The parameter how says in what way. Each
-// deviation and possible deviation of the instance then counts one more affected instance that is gone.
+// deviation and possible deviation of the instance then counts one more affected instance that is gone, and so does a restore that may
+// have lost steps of it.
 func (j *Judge) CountInstanceEnd(rec *InstanceRecord, how impact.Ending) {
 	j.Impact.countInstanceEnd(rec.Live, how)
 	for _, d := range rec.Live.PossibleDeviations().Named() {
 		j.Ledger.CountGone(possible.KeyOf(rec.Key.Namespace, rec.Spec.Name, d))
+	}
+	if j.Entry.Level >= feature.RestoredGone && rec.Live.Missing.Has(missingstep.Restore) {
+		j.Ledger.CountOne(ledger.OutcomeKey(rec.Key.Namespace, rec.Spec.Name, "", ledger.RestoredGone), j.LastRestore.Ended, nil)
 	}
 }
 

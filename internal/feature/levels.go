@@ -303,6 +303,10 @@ const (
 )
 
 // Level 14 is not released. New behaviour of a state machine begins there.
+const (
+	// RestoredGone: an instance that may lack steps because of a restore is counted when it is pruned or deleted.
+	RestoredGone = 14
+)
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a
 // new name, since an earlier build would give the old name another result.

@@ -46,7 +46,7 @@ func (s *Sender) newestCase(ctx context.Context, c Cluster, m *Message) string {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	list, err := c.ListDeviations(ctx, &spexv1.ListDeviationsRequest{
-		Namespace: m.Namespace, Spec: m.Spec, Ids: []string{triage.NoID}, OnlyList: true, Limit: 1, WithEnded: true,
+		Namespace: m.Namespace, Spec: m.Spec, Ids: []string{triage.NoID}, OnlyList: true, Limit: 1,
 	})
 	if err != nil {
 		s.log.Debug("could not read an example; the notification goes without it", "id", m.Deviation, "error", err)

@@ -23,7 +23,7 @@ func lossTitle(m *Message, spec string, show func(string) string) string {
 
 // lossText has the words of the list, which count the steps of all time.
 func lossText(m *Message, show func(string) string) string {
-	if m.Source != "" {
+	if m.Source != "" || m.condition {
 		return show(m.Explanation)
 	}
 	text := fmt.Sprintf("%s New: %d.", show(m.Explanation), m.NewCount)

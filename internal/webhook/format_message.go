@@ -87,6 +87,8 @@ type Message struct {
 
 	// stored is when the first step was stored.
 	stored time.Time
+	// condition is set if the message is about something that holds at present, and counts nothing.
+	condition bool
 	// console is Origin.Console.
 	console string
 }
@@ -146,6 +148,7 @@ func (s *Origin) about(t *statev1.Topic, m *statev1.NotifyMessage) *Message {
 	}
 	if t.GetKind() == digest.NotChecked {
 		out.Rule, out.Explanation, out.Possible = "", t.GetExplanation(), seen.GetFinding()
+		out.condition = digest.IsCondition(t)
 	}
 	if source, is := digest.OutageOf(t); is {
 		out.Source = source

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math"
@@ -18,8 +19,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Refused and dropped steps have no reports, and no report withdraws a possible deviation. So the sender reads their lines in the list of
-// each namespace.
+// Most of what was not checked has no reports, and no report withdraws a possible deviation. So the sender reads these lines in the list of
+// each namespace, and tells of all that fail the gate.
 
 const (
 	// The pause between two readings is lossesEvery, or pausePerNamespace for each namespace if that is longer, up to settle.Longest.
@@ -29,22 +30,27 @@ const (
 // lineCounts has the counts of the lines of a namespace, by id.
 type lineCounts map[string]uint64
 
-// lossReader finds out which lines have grown. One goroutine owns it.
+// conditionTimes says, by id, since when the conditions of a namespace have been in each reading; see triage.IsCondition.
+type conditionTimes map[string]time.Time
+
+// lossReader finds out which lines have grown or settled. One goroutine owns it.
 type lossReader struct {
 	*Sender
 	from Cluster
 	// counts has the last reading of each namespace.
 	counts map[string]lineCounts
+	// conditions has since when each namespace has had its present conditions.
+	conditions map[string]conditionTimes
 	// outboxes is from the beginning of this reading, and earlier from that of the last one.
 	outboxes, earlier map[string]triage.Outboxes
 }
 
-// watchLosses sends the open lines about refused and dropped steps again and again, until ctx ends.
+// watchLosses sends the lines that fail the gate again and again, until ctx ends.
 func (s *Sender) watchLosses(ctx context.Context, c Cluster, to chan<- []digest.Loss) {
 	if !selects(s.cfg.Kinds, digest.NotChecked) {
 		return
 	}
-	r := lossReader{Sender: s, from: c}
+	r := lossReader{Sender: s, from: c, conditions: map[string]conditionTimes{}}
 	for signal.Sleep(ctx, r.pause()) == nil {
 		losses := r.readAll(ctx)
 		select {
@@ -64,7 +70,7 @@ func (r *lossReader) pause() time.Duration {
 
 func (r *lossReader) readAll(ctx context.Context) (losses []digest.Loss) {
 	defer panics.Recover(func(p *panics.Panic) {
-		r.log.Error("looking for refused and dropped steps caused a panic; the node tries again", "error", p)
+		r.log.Error("looking for what was not checked caused a panic; the node tries again", "error", p)
 	})
 	short, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -87,6 +93,7 @@ func (r *lossReader) readAll(ctx context.Context) (losses []digest.Loss) {
 		}
 	}
 	r.counts = counts
+	maps.DeleteFunc(r.conditions, func(name string, _ conditionTimes) bool { _, exists := counts[name]; return !exists })
 	return losses
 }
 
@@ -97,11 +104,10 @@ func (r *lossReader) read(ctx context.Context, namespace string) (losses []diges
 	before := r.counts[namespace]
 	list, err := r.from.ListDeviations(ctx, &spexv1.ListDeviationsRequest{
 		Namespace: namespace, Ids: []string{triage.NoID}, OnlyList: true, Limit: 1,
-		WithEnded:   true, // an instance may be deleted right after its possible deviation
 		Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Settling: settle.AwaitNone(),
 	})
 	if err != nil {
-		r.log.Debug("could not look for refused and dropped steps; the node tries again", "namespace", namespace, "error", err)
+		r.log.Debug("could not look for what was not checked; the node tries again", "namespace", namespace, "error", err)
 		return nil, before
 	}
 	counts = lineCounts{}
@@ -111,8 +117,9 @@ func (r *lossReader) read(ctx context.Context, namespace string) (losses []diges
 	for _, line := range triage.AllBlindSpots(list) {
 		counts[line.GetId()] = max(counts[line.GetId()], line.GetCount())
 	}
+	losses = r.settledConditions(namespace, list)
 	for _, line := range list.GetBlindSpots() {
-		if !triage.IsNews(line) {
+		if line.GetNote() || triage.IsCondition(line) {
 			continue
 		}
 		if _, readBefore := before[line.GetId()]; awaitsSource(list, line, readBefore, r.cfg.now()) || r.awaitsRelay(namespace, line) {
@@ -128,6 +135,26 @@ func (r *lossReader) read(ctx context.Context, namespace string) (losses []diges
 		losses = append(losses, loss)
 	}
 	return losses, counts
+}
+
+// settledConditions returns the conditions in a list that fail the gate and have settled. It leaves out an outbox that is behind, and the
+// source for which it waits: outageWatch tells of these.
+func (r *lossReader) settledConditions(namespace string, list *spexv1.ListDeviationsResponse) (settled []digest.Loss) {
+	now, before, times := r.cfg.now(), r.conditions[namespace], conditionTimes{}
+	for _, line := range list.GetBlindSpots() {
+		isOutage := line.GetKind() == triage.SourceBehind && (settle.IsOutbox(line.GetSource()) ||
+			slices.ContainsFunc(r.outboxes[namespace].Outages, func(o *triage.Outage) bool { return o.Source == line.GetSource() }))
+		mayLackSteps := line.GetSpec() != "" && len(list.GetFailures()) > 0 // the line about the silent shards stands for it
+		if line.GetNote() || !triage.IsCondition(line) || isOutage || mayLackSteps {
+			continue
+		}
+		since := cmp.Or(before[line.GetId()], now)
+		if times[line.GetId()] = since; triage.HasSettled(line, now.Sub(since), now) {
+			settled = append(settled, digest.Loss{Namespace: namespace, Line: line})
+		}
+	}
+	r.conditions[namespace] = times
+	return settled
 }
 
 // awaitsRelay reports whether a possible deviation grows while an outbox stands still. The list cannot leave out all of its new instances.

@@ -2,7 +2,6 @@ package webhook
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -26,10 +25,7 @@ func (d *dropping) ListNamespaces(context.Context, *spexv1.ListNamespacesRequest
 	return &spexv1.ListNamespacesResponse{WithoutSpecs: []string{"shop"}}, nil
 }
 
-func (d *dropping) ListDeviations(_ context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
-	if !req.GetWithEnded() {
-		return nil, errors.New("this list would lack the possible deviations of deleted instances")
-	}
+func (d *dropping) ListDeviations(_ context.Context, _ *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
 	n := d.dropped.Add(1)
 	spots := []*spexv1.BlindSpot{
 		{Id: "abc", Kind: triage.Dropped, Count: n, Text: "Clients have dropped steps."}, {Id: "def", Kind: triage.Pending, Count: n},

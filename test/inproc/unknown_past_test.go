@@ -183,7 +183,7 @@ func TestNoMarkAboutThePastHidesAFault(t *testing.T) {
 				u.adoptAndAccept(state)
 				u.send(tt.id, tt.script)
 				entry := u.lists("rule_unchecked open, adoption " + state)
-				if entry.Count != 1 || entry.Instances != 1 || !triage.IsNews(entry) {
+				if entry.Count != 1 || entry.Instances != 1 || entry.Note {
 					u.t.Errorf("want one case to notify of: %v", entry)
 				}
 				if entry.Example.Instance != tt.id || !strings.Contains(entry.Example.Explanation, tt.blames) {

@@ -124,11 +124,9 @@ func changesNothing(req *spexv1.MarkDeviationsRequest, d *spexv1.DeviationInfo) 
 	if req.GetAssign() {
 		return t.GetOwner() == req.GetOwner()
 	}
-	ended := d.GetState() == triage.Fixed && t == nil // a list of the past still has such a blind spot
-	sameState := !ended && d.GetState() == req.GetState()
 	sameOwner := keepsOwners(req) || t.GetOwner() == req.GetOwner() || req.GetOwner() == "" && t.GetAssignedTime() != nil
 	sameTerms := t.GetNote() == req.GetNote() && t.GetRelease() == req.GetRelease() && proto.Equal(t.GetUntil(), req.GetUntil())
-	return sameState && sameOwner && sameTerms
+	return d.GetState() == req.GetState() && sameOwner && sameTerms
 }
 
 // maxReleaseSeen bounds the services for which a decision keeps when its release was first seen.

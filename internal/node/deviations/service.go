@@ -102,7 +102,6 @@ func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest, 
 	answers, resp, limits := got.Shards, &spexv1.ListDeviationsResponse{Failures: got.Failures}, callctx.LimitsFrom(ctx)
 
 	f := triage.ListInput{OldCatalog: got.OldCatalog, SpareSteps: req.GetOnlyList(), SettleTime: s.Catalog.Settings().SettleTime}
-	f.KnowsDoubts = len(got.Failures) == 0
 	for _, a := range answers {
 		f.Accounts = append(f.Accounts, a.GetAccounts()...)
 		if a.GetTruncated() || a.GetListTruncated() {

@@ -409,17 +409,13 @@ func (r reader) countInstances(catalog *catalog.Catalog, states []fsm.StateCount
 			c.Overdue[s.State] += uint64(s.Overdue)
 		}
 	}
-	pending, held := r.shard.Unjudged(r.req.GetNamespace())
-	for name, n := range pending {
+	for name, n := range r.shard.CountPending(r.req.GetNamespace()) {
 		if cmp.Or(r.req.GetSpec(), name) == name {
 			r.of(name).Pending = n
 		}
 	}
-	if held > 0 && r.req.GetSpec() != "" {
-		held = r.shard.CountHeld(r.req.GetNamespace(), r.req.GetSpec())
-	}
-	if held > 0 {
-		r.of("").Held = held
+	if held := r.shard.CountHeld(r.req.GetNamespace(), r.req.GetSpec()); held.Steps > 0 {
+		r.of("").Held, r.of("").HeldSince = held.Steps, triage.Timestamp(held.Since)
 	}
 	return older
 }

@@ -87,7 +87,6 @@ const (
 	readAgain   = "For a file or a topic, then run 'spex ingest --read-again'."
 	thenMark    = "Then mark this fixed."
 	sendAsItWas = "Give each step its original time and request id, so that Spex can put it in its place and check the later steps again."
-	endsAlone   = "This also counts as fixed once its instances have finished, unless new cases keep coming."
 
 	// The keys of guides that are neither a kind nor a reason.
 	malformedSteps = "malformed"
@@ -283,12 +282,12 @@ var guides = map[string]guide{
 	ImpossibleTime: {
 		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",
 		title: "steps have impossible times", clause: "{amount} with an impossible time",
-		advice: "Check the clocks and time zones of the programs that report the steps.", more: endsAlone,
+		advice: "Check the clocks and time zones of the programs that report the steps.", more: thenMark,
 	},
 	RuleUnchecked: {
 		task: taskReport, group: groupReporter, marks: eventMarks, unit: "time",
 		title: "rule {rule} could not be checked", clause: "{rules} not fully checked",
-		advice: "Send what the rule needs with every step, or change the rule.", more: thenMark + " " + endsAlone,
+		advice: "Send what the rule needs with every step, or change the rule.", more: thenMark,
 	},
 	RuleUnchecked + " " + prunedTotals: {
 		marks: eventMarks, title: "rule {rule} could not be checked", unit: "time",
@@ -360,7 +359,7 @@ var guides = map[string]guide{
 		task: taskAccept, group: groupReporter, marks: eventMarks, unit: "instance",
 		title: "instances were adopted without their earlier steps", clause: "{amount} adopted",
 		advice: "Mark this fixed to accept that Spex checks these instances only from their adoption on.",
-		more: "A fault that their earlier steps could explain is listed as a possible deviation. " +
+		more: "The mark also covers the possible deviations that their earlier steps could explain. " +
 			"If these instances are new, report their beginnings instead: in a mapping, set 'begins'.",
 	},
 	Adoption + " " + prunedTotals: {
@@ -408,7 +407,7 @@ func guideOf(b *spexv1.BlindSpot) guide {
 		}
 	case b.Kind == Refused && slices.Contains(malformedReasons, b.Reason):
 		return specialGuide(b.Kind, malformedSteps)
-	case b.Kind == SourceLost && IsLoss(b) && settle.IsOutbox(b.Source):
+	case lostRecords(b) && settle.IsOutbox(b.Source):
 		return specialGuide(b.Kind, outboxRows)
 	}
 	return specialGuide(b.Kind, b.Reason)

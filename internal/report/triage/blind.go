@@ -71,7 +71,7 @@ func Incomplete(resp *spexv1.ListDeviationsResponse) *spexv1.BlindSpot {
 }
 
 // maxQuietTime is how long a specification may be without steps before it gets a blind spot of the kind NoSteps, if the request has no time
-// range. It is also how long steps must come without a new case before a recurring blind spot counts as stopped.
+// range.
 const maxQuietTime = 24 * time.Hour
 
 // sumChecked adds up how many steps and instances the shards have checked, with one entry for each specification, sorted by name. The entry
@@ -91,6 +91,9 @@ func (f ListInput) sumChecked() []*spexv1.Checked {
 		}
 		sum.Steps, sum.Instances, sum.Pending, sum.Held = sum.Steps+c.Steps, sum.Instances+c.Instances, sum.Pending+c.Pending, sum.Held+c.Held
 		sum.Existing += c.Existing
+		if precedes(nanos(c.HeldSince), nanos(sum.HeldSince)) {
+			sum.HeldSince = c.HeldSince
+		}
 		*sum.Beginnings += c.GetBeginnings()
 		sum.WithdrawnSteps, sum.WithdrawnInstances = sum.WithdrawnSteps+c.WithdrawnSteps, sum.WithdrawnInstances+c.WithdrawnInstances
 		if c.SettledUntil != nil && (sum.SettledUntil == nil || nanos(c.SettledUntil) < nanos(sum.SettledUntil)) {
@@ -142,13 +145,10 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 	}
 	list = slices.Concat(list, sourcesBehind(f.Watermarks, req, now), sourcesLeavingOut(f.Watermarks), f.uncheckedOutcomes(req, now))
 	list = append(list, sourcesInProgress(f.Watermarks, req, now)...)
-	unchecked := f.uncheckedRules(req, resp.Checked)
 	for _, c := range resp.Checked {
-		list = slices.Concat(list, f.timeSpots(c.Spec, req), f.restoredSpots(c.Spec, req), f.unknownPastSpots(c.Spec, req, resp.Checked))
+		list = slices.Concat(list, f.timeSpots(c.Spec, req), f.restoredSpots(c.Spec, req), f.unknownPastSpots(c.Spec, list, req, resp.Checked))
 		newest := f.Specs[c.Spec].newest()
-		if c.Held > 0 {
-			add(Held, "", c.Held, "Not judged yet, since earlier steps have not arrived: %s.", wording.Count(c.Held, "held step")).Where = "held > 0"
-		}
+		list = append(list, f.heldSpots(c, req, now)...)
 		if c.Pending > 0 {
 			add(Pending, c.Spec, c.Pending, "Not judged yet: %s.", wording.Count(c.Pending, "step")).Where = "awaiting > 0"
 		}
@@ -179,15 +179,10 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 			add(Learning, c.Spec, 0, "The model is still learning, so it accepts most steps without checking them: see 'spex model seal'.")
 		}
 		for _, r := range newest.Definition.GetRules() {
-			listed := slices.ContainsFunc(unchecked, func(b *spexv1.BlindSpot) bool {
-				return b.Spec == c.Spec && b.Rule == r.GetName() && !f.hasEnded(b, req, resp.Checked)
-			})
 			switch counts := f.countsOfUnchangedRule(c.Spec, r); {
 			case cannotFail(counts):
 				add(RuleCannotFail, c.Spec, 0, "%s", whyCannotFail(r)).Rule = r.GetName()
-			case c.LastStepTime == nil || evaluations(counts) > counts.GetUnchecked():
-			case listed && counts.GetUnchecked() > 0:
-			case counts.GetUnchecked() > rules.UncheckedUnderRule(counts) && f.listsElsewhere(c.Spec, r.GetName(), list, req, resp.Checked):
+			case c.LastStepTime == nil || evaluations(counts) > 0:
 			case f.Specs[c.Spec].cameWithRollout(r):
 			case onlyLimitsRemovals(newest.Definition, r):
 			case r.GetWhen() != "":
@@ -197,7 +192,7 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 			}
 		}
 	}
-	list = append(list, unchecked...)
+	list = append(list, f.uncheckedRules(req, resp.Checked)...)
 	for _, b := range f.BlindSpots {
 		if b.Kind == RivalColumn {
 			list = append(list, b)

@@ -40,6 +40,10 @@ func (s Spec) beginningOf(b *spexv1.BlindSpot) *timestamppb.Timestamp {
 		return b.LastTime
 	case OlderVersion:
 		applied = s.newest().Applied
+	case NoSteps:
+		if len(s.Versions) > 0 {
+			applied = s.Versions[len(s.Versions)-1].Applied
+		}
 	case RuleNeverRan, RuleCannotFail:
 		for _, v := range s.Versions {
 			if HasRule(v.Definition, s.newest().rule(b.Rule)) {
@@ -51,15 +55,6 @@ func (s Spec) beginningOf(b *spexv1.BlindSpot) *timestamppb.Timestamp {
 		return nil
 	}
 	return timestamppb.New(applied)
-}
-
-// whyEnded returns the text that replaces the advice and the remedy of a blind spot which has ended because its instances have finished or
-// are gone.
-func whyEnded(b *spexv1.BlindSpot) string {
-	if b.Possible != nil {
-		return "There is nothing to do: its instances are gone, so Spex can no longer decide it."
-	}
-	return "There is nothing to do: these steps stay unchecked, but their instances have finished or the rule has changed."
 }
 
 // AsDeviation converts a blind spot to a DeviationInfo with the fields that triage needs, so that it can be marked and given a state like a
@@ -89,15 +84,15 @@ func (f ListInput) addBlindSpots(resp *spexv1.ListDeviationsResponse, req *spexv
 			f.Specs[b.Spec].Judge(d, nil, now)
 		}
 		b.State, b.Triage = d.State, d.Triage
-		b.Instances = f.uncheckedCountOf(b).instances
-		if isOpenOrBack(d) && f.hasEnded(b, req, resp.Checked) {
-			b.State, b.Triage = Fixed, nil
-			b.Advice, b.Remedy = whyEnded(b), whyEnded(b)
-		}
+		b.Instances = f.instancesInDoubt(b)
+	}
+	for _, b := range spots {
+		f.coverByAdoption(b, spots)
 		if b.State == Open || b.State == Back {
 			resp.BlindSpots = append(resp.BlindSpots, b)
 		} else {
 			resp.MarkedBlindSpots = append(resp.MarkedBlindSpots, b)
 		}
 	}
+	setNotes(resp)
 }

@@ -1,6 +1,7 @@
 package triage
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -11,11 +12,12 @@ import (
 	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // doubts adds what the index of a shard says about instances of the first version.
 func (w *world) doubts(d ledger.Doubt) {
-	d.Spec, d.Version, w.KnowsDoubts = "order", 1, true
+	d.Spec, d.Version = "order", 1
 	w.BlindSpots = append(w.BlindSpots, DoubtParts([]ledger.Doubt{d}, func(string, uint64) *typesv1.Specification { return w.def })...)
 }
 
@@ -47,14 +49,20 @@ func TestAnEarlierFindingHidesNoOverdueInstance(t *testing.T) {
 	}
 }
 
-func TestInstancesOfAnEarlierReleaseKeepARuleUnchecked(t *testing.T) {
-	for _, unknown := range []bool{true, false} {
-		w := newWorld()
-		w.Rules[0].Counts.Unchecked = 1
-		w.doubts(ledger.Doubt{Instances: 9, Unknown: unknown})
-		if resp := w.list(); (resp.Summary.UncheckedGate != "") != unknown {
-			t.Errorf("unknown %v: %v", unknown, resp)
-		}
+func TestALineOutlivesItsInstances(t *testing.T) {
+	l := races{ledger.New()}
+	key := l.add("charge", "o-1", -40)
+	w := worldOf(10, l)
+	w.doubts(ledger.Doubt{}) // no instance is left
+	w.Rules[0].Counts = &typesv1.RuleCounts{Passed: 22, Unchecked: 1, LastUncheckedTime: at(-40)}
+	restore := &ledger.Entry{Key: ledger.OutcomeKey("shop", "order", "", ledger.RestoredGone), Count: 3, Last: nanos(at(-50))}
+	w.BlindSpots = append(w.BlindSpots, OutcomePart(restore, time.Time{}), &spexv1.BlindSpot{Kind: goneInstances, Spec: "order", Id: key.ID(), Count: 1})
+	var open []string
+	for _, b := range w.list().BlindSpots {
+		open = append(open, fmt.Sprint(b.Kind, " ", b.Count, " ", b.Instances))
+	}
+	if want := []string{"order_unknown 1 0", "restored 3 0", "rule_unchecked 1 0"}; !slices.Equal(open, want) {
+		t.Errorf("the open lines are %q, want %q", open, want)
 	}
 }
 

@@ -13,7 +13,7 @@ type Class struct{ Spec, Kind, State string }
 
 // Counts summarises the list of a namespace for metrics. Its size does not depend on the number of deviations.
 type Counts struct {
-	// Deviations counts the deviations in all states, and BlindSpots the blind spots that are open or back.
+	// Deviations counts the deviations in all states, and BlindSpots the blind spots that fail the gate.
 	Deviations, BlindSpots map[Class]int
 	// Failing counts the deviations that fail a gate, by specification. It also has the specifications without any.
 	Failing map[string]int
@@ -86,7 +86,9 @@ func CountsOf(resp *spexv1.ListDeviationsResponse) Counts {
 		c.Failing[d.GetSpec()] += fails
 	}
 	for _, b := range resp.GetBlindSpots() {
-		c.BlindSpots[Class{Spec: b.GetSpec(), Kind: b.GetKind()}]++
+		if !b.GetNote() {
+			c.BlindSpots[Class{Spec: b.GetSpec(), Kind: b.GetKind()}]++
+		}
 	}
 	if resp.GetListTruncated() { // the counts lack the deviations beyond the limit of the list
 		c.BlindSpots[Class{Kind: Truncated}] = 1

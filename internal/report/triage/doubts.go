@@ -14,13 +14,15 @@ import (
 // The kinds of internal parts, in which shards describe the present status of their instances. They travel as blind spots, but no user sees
 // them.
 const (
-	// stillUnchecked counts the existing instances that a blind spot is still about. Reason is the kind of that blind spot, Instances the
-	// number of instances that are certainly affected, and Total the number of further ones that may be.
+	// stillUnchecked counts the existing instances that a blind spot is still about. Reason is the kind of that blind spot, and
+	// Instances their number.
 	stillUnchecked = "in_doubt"
 	// unrecorded counts overdue instances that an older Spex release has left without a finding. Rule is the overdue rule; for a timeout,
 	// Reason is the state instead. Count is the number of instances that certainly have no finding, and Total the number that may have
 	// none.
 	unrecorded = "unrecorded"
+	// restoredGone counts the instances that were under way at a restore and no longer exist, in the form of OutcomePart.
+	restoredGone = "restored_gone"
 )
 
 // byRecovery is the Text of a part that counts restored instances, if they come from the recovery of a shard and not from an ordinary
@@ -41,12 +43,9 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 	}
 	part(stillUnchecked, "", "", "") // always present: without it, a node of v0.8.0 reports an unfinished upgrade
 	for _, d := range doubts {
-		doubt := func(kind, rule string, certain bool) {
-			switch {
-			case certain:
+		doubt := func(kind, rule string, holds bool) {
+			if holds {
 				part(stillUnchecked, d.Spec, rule, kind).Instances += d.Instances
-			case d.Unknown:
-				part(stillUnchecked, d.Spec, rule, kind).Total += d.Instances
 			}
 		}
 		newest := definition(d.Spec, 0)
@@ -56,20 +55,12 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 			}
 		}
 		doubt(ImpossibleTime, "", d.ImpossibleTime)
-		if d.OrderUnknown {
-			doubt(OrderUnknown, "", true)
-		}
-		if d.Excused {
-			doubt(LacksStep, "", true)
-		}
-		if d.Adoption {
-			doubt(Adoption, "", true)
-		}
-		if d.Unseen {
-			doubt(Unseen, "", true)
-		}
+		doubt(OrderUnknown, "", d.OrderUnknown)
+		doubt(LacksStep, "", d.Excused)
+		doubt(Adoption, "", d.Adoption)
+		doubt(Unseen, "", d.Unseen)
+		doubt(Restored, "", d.Restored)
 		if d.Restored {
-			doubt(Restored, "", true)
 			part(stillUnchecked, d.Spec, "", Restored).LastTime = Timestamp(d.RestoreTime)
 		}
 		if d.Restored && d.Recovered {
@@ -87,35 +78,38 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 	return parts
 }
 
-// uncheckedCount counts the instances that a blind spot is certainly still about (instances), and those that it may be about (unknown).
-type uncheckedCount struct{ instances, unknown uint64 }
-
-func (f ListInput) uncheckedCountOf(b *spexv1.BlindSpot) (sum uncheckedCount) {
+// instancesInDoubt counts the existing instances that a blind spot is certainly still about.
+func (f ListInput) instancesInDoubt(b *spexv1.BlindSpot) (n uint64) {
 	if b.Possible != nil {
-		return uncheckedCount{instances: b.Count - min(b.Count, f.goneOf(b))}
+		return b.Count - min(b.Count, f.goneOf(b))
 	}
-	for _, part := range f.BlindSpots {
-		same := part.Reason == b.Kind && part.Spec == b.Spec && part.Rule == b.Rule
-		if part.Kind == stillUnchecked && same {
-			sum = uncheckedCount{sum.instances + part.Instances, sum.unknown + part.Total}
+	for _, part := range f.partsOf(stillUnchecked, b.Spec) {
+		if part.Reason == b.Kind && part.Rule == b.Rule {
+			n += part.Instances
 		}
 	}
-	return sum
+	return n
 }
 
 // restoredSpots returns one blind spot for the instances of a specification that may lack steps because they were running at a restore. It
 // returns nil if there are none, or if the restore is older than the time range of req.
 func (f ListInput) restoredSpots(spec string, req *spexv1.ListDeviationsRequest) []*spexv1.BlindSpot {
 	b := &spexv1.BlindSpot{Kind: Restored, Spec: spec, Where: "lacks_step"}
-	loss := "The restore at %s has lost the steps since its backup"
-	for _, part := range f.BlindSpots {
-		if part.Kind == stillUnchecked && part.Reason == Restored && part.Spec == spec {
+	loss := "The restore or recovery at %s may have lost steps"
+	for _, part := range f.partsOf(restoredGone, spec) {
+		b.Count += part.Total
+		b.LastTime = Timestamp(max(nanos(b.LastTime), nanos(part.Example.GetTime())))
+	}
+	recovered := false
+	for _, part := range f.partsOf(stillUnchecked, spec) {
+		if part.Reason == Restored {
 			b.Count += part.Instances
 			b.LastTime = Timestamp(max(nanos(b.LastTime), nanos(part.LastTime)))
-			if part.Text == byRecovery {
-				loss = "The recovery of a shard at %s may have lost steps"
-			}
+			loss, recovered = "The restore at %s has lost the steps since its backup", recovered || part.Text == byRecovery
 		}
+	}
+	if recovered {
+		loss = "The recovery of a shard at %s may have lost steps"
 	}
 	if b.Count == 0 || nanos(b.LastTime) < nanos(req.GetSince()) {
 		return nil
@@ -123,21 +117,6 @@ func (f ListInput) restoredSpots(spec string, req *spexv1.ListDeviationsRequest)
 	b.Text = fmt.Sprintf(loss+": %s under way may lack a step.",
 		b.LastTime.AsTime().Format("2006-01-02 15:04:05Z"), wording.Count(b.Count, "instance"))
 	return []*spexv1.BlindSpot{b}
-}
-
-// hasEnded reports whether a blind spot is over because none of its instances is unchecked any more. That is never so if its cause keeps
-// recurring, or if req asks for a time range or for ended lines.
-func (f ListInput) hasEnded(b *spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) bool {
-	ofInstances := slices.Contains([]string{RuleUnchecked, Adoption, Unseen, ImpossibleTime, OrderUnknown, LacksStep}, b.Kind)
-	asksForThePast := req.GetWithEnded() || req.GetSince() != nil || req.GetUntil() != nil
-	if !ofInstances || asksForThePast || !f.KnowsDoubts {
-		return false
-	}
-	if f.pruningLossOf(b).recurs() || f.keepsHappening(b, checked) {
-		return false
-	}
-	sum := f.uncheckedCountOf(b)
-	return sum.unknown == 0 && sum.instances <= f.unsettledUnchecked(req, checked, RuleUnchecked, b.Spec, b.Rule).first
 }
 
 // unrecordedParts returns parts of deviations for the instances that are overdue but have no finding. recorded reports whether the

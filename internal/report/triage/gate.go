@@ -182,7 +182,9 @@ func (s Scope) IsNote(b *spexv1.BlindSpot) bool {
 func setNotes(resp *spexv1.ListDeviationsResponse) {
 	stepsArrive := hasRecentSteps(resp)
 	for _, b := range AllBlindSpots(resp) {
-		b.Note = b.Kind == RuleNeverRan || b.Kind == NoSteps && stepsArrive
+		if b.Kind == RuleNeverRan || b.Kind == NoSteps && stepsArrive {
+			b.Note = true
+		}
 	}
 }
 

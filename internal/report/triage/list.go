@@ -69,9 +69,6 @@ type ListInput struct {
 	// Specs has the specifications that the request is about, by name. Others has the names of the other specifications in the namespace.
 	Specs  map[string]Spec
 	Others []string
-	// KnowsDoubts is set if all shards have said which instances are still unchecked; see DoubtParts. Otherwise no blind spot ends when its
-	// instances finish or are gone.
-	KnowsDoubts bool
 	// SettleTime is the cluster's setting settle_time, or 0 for its default.
 	SettleTime time.Duration
 	// OldCatalog is set if Specs may lack the newest versions and decisions.
@@ -86,7 +83,6 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 	resp.Periods, resp.Checked = req.GetPeriods(), f.sumChecked()
 	list := slices.DeleteFunc(f.deviations(resp.Checked, req, now), func(d *spexv1.DeviationInfo) bool { return !asked(req, d) || !inTime(req, d) })
 	f.addBlindSpots(resp, req, append(f.blindSpots(resp, req, now), f.unsettledSpots(resp.Checked, req, list, now)...), now)
-	setNotes(resp)
 	resp.Accounts = sumAccounts(f.Accounts)
 	resp.Summary = f.summary(resp, req, list)
 	f.addRollouts(resp)

@@ -48,7 +48,7 @@ func whatWasLost(b *spexv1.BlindSpot) string {
 		return "Spex refused steps from " + b.Reporter
 	case b.Reason == ledger.Gap.String():
 		return fmt.Sprintf("the source %q had a gap", cmp.Or(b.Source, b.Reporter))
-	case b.Kind == SourceLost && IsLoss(b), b.Reason == ledger.UnknownValue.String():
+	case lostRecords(b), b.Reason == ledger.UnknownValue.String():
 		return fmt.Sprintf("the source %q skipped records", cmp.Or(b.Source, b.Reporter))
 	}
 	return ""

@@ -34,6 +34,8 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 	switch name := outcome.String(); {
 	case outcome == ledger.Adopted:
 		b.Kind = adoptedInstances
+	case outcome == ledger.RestoredGone:
+		b.Kind = restoredGone
 	case !outcome.IsUnchecked(), outcome == ledger.Held, outcome == ledger.LostStep: // the list counts the last two elsewhere
 		return nil
 	case outcome.IsRefusal():
@@ -127,21 +129,9 @@ var sourceLosses = map[string]string{
 	ledger.NoEarlierState.String(): "read %s of unknown instances without the state before",
 }
 
-// IsNews reports whether users are notified of a blind spot, which they are if it is a loss (see IsLoss), a possible deviation, or a
-// rule that its reports have left unchecked.
-func IsNews(b *spexv1.BlindSpot) bool {
-	return IsLoss(b) || b.GetPossible() != nil || b.GetKind() == RuleUnchecked
-}
-
-// IsLoss reports whether a blind spot counts steps that were refused or dropped, records that could not become steps, or lost commits.
-func IsLoss(b *spexv1.BlindSpot) bool {
-	switch b.GetKind() {
-	case Refused, Dropped, TooLate, OutOfOrder, NeverBegun, BeginningLost, CauseLost, LostCommit, MaybeErased, MaybeRepeated, Unaccounted:
-		return true
-	case SourceLost:
-		return b.GetReason() == ledger.RefusedRecord.String() || b.GetReason() == ledger.BadRecord.String()
-	}
-	return false
+// lostRecords reports whether a blind spot counts records of a source that could not become steps.
+func lostRecords(b *spexv1.BlindSpot) bool {
+	return b.Kind == SourceLost && (b.Reason == ledger.RefusedRecord.String() || b.Reason == ledger.BadRecord.String())
 }
 
 // refusalTexts says why steps were refused.

@@ -38,7 +38,6 @@ func (l races) addFor(reason string, t model.Transition, r *statev1.ReportRecord
 // worldOf has the parts of some shards. What came after the hour 10 is young.
 func worldOf(most int, shards ...races) *world {
 	w := newWorld()
-	w.KnowsDoubts = true
 	for _, l := range shards {
 		settled := func(string) int64 { return nanos(at(10)) }
 		explain := func(r *statev1.ReportRecord) string { return "About " + r.GetStep().GetKey().GetId() + "." }
@@ -94,7 +93,7 @@ func TestTheLifeOfAPossibleDeviation(t *testing.T) {
 		want  string
 	}{
 		"it stands":                 {then: func(races, races, ledger.Key) {}, want: "open 1"},
-		"its instance is gone":      {then: func(_, child races, key ledger.Key) { child.CountGone(key) }, want: "fixed 1"},
+		"its instance is gone":      {then: func(_, child races, key ledger.Key) { child.CountGone(key) }, want: "open 1"},
 		"a late step decides it":    {then: func(_, child races, key ledger.Key) { child.WithdrawPossible(key, "o-1") }},
 		"it is back":                {then: func(l, _ races, _ ledger.Key) { l.add("charge", "o-2", 3) }, fixed: true, want: "back 2"},
 		"its instance has it again": {then: func(l, _ races, key ledger.Key) { l.RepeatPossible(key, stepOf("o-1", 3)) }, fixed: true, want: "back 1"},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -23,13 +24,15 @@ type pruningLoss struct {
 
 func (l pruningLoss) recurs() bool { return l.instances > 1 }
 
-// pruningLossOf returns for how many instances pruning may be the cause of a blind spot of the kind Adoption or RuleUnchecked. It counts
-// only the versions in which the rule is the same as in the newest one.
+// pruningLossOf returns for how many instances pruning may be the cause of a blind spot: of one of the kind Adoption or RuleUnchecked, or of
+// a possible deviation after an adoption. Of the first two, it counts only the versions in which the rule is the same as in the newest one.
 func (f ListInput) pruningLossOf(b *spexv1.BlindSpot) pruningLoss {
-	if b.Kind != RuleUnchecked && b.Kind != Adoption {
+	s := f.Specs[b.Spec]
+	if b.Possible.GetReason() == missingstep.Adoption {
+		return s.pruningLoss(b.Kind, b.Count, nanos(b.Example.GetTime()))
+	} else if b.Kind != RuleUnchecked && b.Kind != Adoption {
 		return pruningLoss{}
 	}
-	s := f.Specs[b.Spec]
 	past := unknownPast{instances: map[string]uint64{}}
 	var last int64
 	for _, part := range f.partsOf(b.Kind, b.Spec) {
@@ -40,11 +43,16 @@ func (f ListInput) pruningLossOf(b *spexv1.BlindSpot) pruningLoss {
 			last = max(last, nanos(part.Example.GetTime()))
 		}
 	}
-	instances := past.cases()
+	return s.pruningLoss(b.Kind, past.cases(), last)
+}
+
+// pruningLoss returns the loss for the instances of a blind spot of a kind, if a version may have pruned them before the time of the last
+// case, in Unix nanoseconds.
+func (s Spec) pruningLoss(kind string, instances uint64, last int64) pruningLoss {
 	for _, v := range s.Versions {
 		retention := v.Definition.GetPruneTimeout().AsDuration()
 		mayHavePruned := retention > 0 && v.Applied.Add(retention).Before(time.Unix(0, last))
-		mayExplain := b.Kind == RuleUnchecked || v.allowsStepsAfterPruning()
+		mayExplain := kind == RuleUnchecked || v.allowsStepsAfterPruning()
 		if instances > 0 && mayHavePruned && mayExplain {
 			return pruningLoss{instances, retention}
 		}
@@ -71,7 +79,7 @@ func (l pruningLoss) explain(b *spexv1.BlindSpot) {
 	if l.instances > 0 {
 		b.Text += fmt.Sprintf(" Steps may have come after their instances were pruned, by a prune_timeout of %s.", spec.FormatDuration(l.retention))
 	}
-	if l.recurs() {
+	if l.recurs() && b.Possible == nil {
 		specialGuide(b.Kind, prunedTotals).describe(b)
 	}
 }

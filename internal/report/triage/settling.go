@@ -105,6 +105,43 @@ func (f ListInput) unsettledUnchecked(
 	return u
 }
 
+// IsCondition reports whether a blind spot describes something that holds at present, such as a source that is behind, and does not count
+// dated cases, such as refused steps.
+func IsCondition(b *spexv1.BlindSpot) bool {
+	return !slices.Contains(guideOf(b).marks, Fixed) || b.GetCount() == 0
+}
+
+// HasSettled reports whether a condition that has been listed without a break for some time is unlikely to pass by itself. Steps and
+// findings that only wait never settle as such: they end as a verdict, or as another blind spot.
+func HasSettled(b *spexv1.BlindSpot, listedFor time.Duration, now time.Time) bool {
+	switch {
+	case b.GetGroup() == groupWait:
+		return false
+	case b.GetKind() == NoSteps && now.Sub(b.GetFirstTime().AsTime()) < maxQuietTime: // the specification is new
+		return false
+	case b.GetTask() == taskWait, b.GetKind() == OlderVersion: // a restart, a failover or a migration may be under way
+		return listedFor >= settle.Longest
+	}
+	return listedFor >= settle.Quiet
+}
+
+// heldSpots returns the blind spot for the held steps that c counts, if any. A busy system always has some. So a gate disregards those that
+// have arrived well after its first request, and waits for the others until they are as old as a settled finding.
+func (f ListInput) heldSpots(c *spexv1.Checked, req *spexv1.ListDeviationsRequest, now time.Time) []*spexv1.BlindSpot {
+	isGate := req.GetSettling() != nil && !req.GetSettling().GetOnlyTime() && !settle.AwaitsNone(req.GetSettling())
+	through, since := req.GetSettling().GetAwaitThrough(), c.HeldSince.AsTime()
+	if c.Held == 0 || isGate && through != nil && since.After(through.AsTime().Add(-settle.Quiet/2)) {
+		return nil
+	}
+	text := fmt.Sprintf("Not judged yet, since earlier steps have not arrived: %s.", wording.Count(c.Held, "held step"))
+	spots := []*spexv1.BlindSpot{{Kind: Held, Count: c.Held, Text: text, Where: "held > 0", FirstTime: c.HeldSince}}
+	if isGate && now.Sub(since) < cmp.Or(f.SettleTime, settle.Quiet) {
+		text = "The earlier steps of held steps may still come: try again in a moment."
+		spots = append(spots, &spexv1.BlindSpot{Kind: Unsettled, Since: timestamppb.New(now.Add(settle.Quiet)), Text: text})
+	}
+	return spots
+}
+
 // unsettledSpots returns a blind spot of the kind Unsettled for each specification with unsettled findings for which a gate must wait. Its
 // Total is the number of failing deviations with such findings, and its Count the number of these that might not fail without them. Both
 // are 0 if only unchecked rules are unsettled.
@@ -128,6 +165,8 @@ func (f ListInput) unsettledSpots(checked []*spexv1.Checked, req *spexv1.ListDev
 		switch {
 		case b.Total > 0:
 			b.Text = fmt.Sprintf("Late steps may still withdraw new findings of %s: try again in a moment.", wording.Count(b.Total, "deviation"))
+		case c.Pending > 0:
+			b.Text = "Steps await their verdicts: try again in a moment."
 		case unchecked:
 			b.Text = "Late steps may still decide rules that are unchecked: try again in a moment."
 		default:

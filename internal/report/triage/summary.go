@@ -55,10 +55,6 @@ func (f ListInput) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.List
 	if len(known) > 0 {
 		clauses = append(clauses, "known: "+strings.Join(blindSpotClauses(known, false), ", "))
 	}
-	ended := slices.DeleteFunc(slices.Clone(resp.MarkedBlindSpots), func(b *spexv1.BlindSpot) bool { return b.Triage != nil })
-	if len(ended) > 0 {
-		clauses = append(clauses, "earlier: "+strings.Join(blindSpotClauses(ended, false), ", "))
-	}
 	s.Headline = strings.Join(clauses, "; ")
 
 	if s.NothingChecked {
@@ -155,8 +151,8 @@ func blindSpotClauses(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses [
 			"{amount}", wording.Count(count, g.unit), "{rules}", wording.Count(n, "rule"), "{columns}", wording.Count(n, "other column"),
 			"{specifications}", wording.Count(n, "specification"), "{since}", sinceText(of[kind]...),
 		).Replace(cmp.Or(g.clause, guides[Truncated].clause))
-		lostRecords := slices.ContainsFunc(of[kind], func(b *spexv1.BlindSpot) bool { return b.Reason != RivalColumn })
-		if kind == SourceLost && !lostRecords {
+		ofRecords := slices.ContainsFunc(of[kind], func(b *spexv1.BlindSpot) bool { return b.Reason != RivalColumn })
+		if kind == SourceLost && !ofRecords {
 			clause = "another column would change the result of a replay"
 		}
 		clauses = append(clauses, clause)

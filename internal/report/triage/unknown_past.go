@@ -6,15 +6,19 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // Rules count steps that Spex has never seen, such as the payments before an adoption. A rule that holds for the steps that it has seen is
 // then still open, at each later step. Nothing can be done about that, so a specification has one blind spot of the kind Adoption for all
-// its adopted instances and rules, and one of the kind Unseen for gaps, migrations and missing steps. A mark on them hides nothing else: a
-// fault is a possible deviation, and a missing field belongs to the blind spot of its rule.
+// its adopted instances and rules, and one of the kind Unseen for gaps, migrations and missing steps. The first also stands for the possible
+// deviations that the steps before an adoption could explain, since a correct refund of an unseen payment looks like a wrong one. A mark
+// hides nothing else: a fault among the steps that Spex has seen is a deviation, and a missing field belongs to the blind spot of its rule.
 
 // adoptedInstances is the kind of an internal part that counts the instances which a shard has adopted, in the form of OutcomePart.
 const adoptedInstances = "adopted"
@@ -46,8 +50,10 @@ func (p unknownPast) cases() (n uint64) {
 }
 
 // unknownPastSpots returns the blind spots of the kinds Adoption and Unseen for a specification, if the past has left a rule open for a
-// further instance in the time range of req.
-func (f ListInput) unknownPastSpots(spec string, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) (list []*spexv1.BlindSpot) {
+// further instance in the time range of req. others has the possible deviations of that time.
+func (f ListInput) unknownPastSpots(
+	spec string, others []*spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked,
+) (list []*spexv1.BlindSpot) {
 	for _, kind := range []string{Adoption, Unseen} {
 		past := f.unknownPastOf(kind, spec)
 		var young unsettledFindings
@@ -55,6 +61,12 @@ func (f ListInput) unknownPastSpots(spec string, req *spexv1.ListDeviationsReque
 			ofRule := f.unsettledUnchecked(req, checked, kind, spec, rule)
 			past.instances[rule] = n - min(n, ofRule.first)
 			young.after = max(young.after, ofRule.after)
+		}
+		for _, b := range others {
+			if rule := b.Possible.GetRule(); kind == Adoption && b.Spec == spec && f.comesOfAdoption(b) && !f.Specs[spec].isRemoved(rule) {
+				past.parts = append(past.parts, b)
+				past.instances[rule] = max(past.instances[rule], b.Count)
+			}
 		}
 		b := &spexv1.BlindSpot{Kind: kind, Spec: spec, Count: past.cases(), Where: "size(unchecked_rules) > 0"}
 		addCases(b, past.parts, 0, young)
@@ -64,7 +76,7 @@ func (f ListInput) unknownPastSpots(spec string, req *spexv1.ListDeviationsReque
 		}
 		names := slices.Sorted(maps.Keys(past.instances))
 		open := wording.Count(len(names), "rule") + " (" + NameSuspended(names) + ")"
-		if inDoubt := f.uncheckedCountOf(b).instances; inDoubt > 0 { // an instance is a case again whenever its rule changes
+		if inDoubt := f.instancesInDoubt(b); inDoubt > 0 { // an instance is a case again whenever its rule changes
 			b.Count = min(b.Count, inDoubt)
 		}
 		text := "Spex lacks earlier steps of %s, and can check %s only against the others."
@@ -77,6 +89,30 @@ func (f ListInput) unknownPastSpots(spec string, req *spexv1.ListDeviationsReque
 		list = append(list, b)
 	}
 	return list
+}
+
+// comesOfAdoption reports whether a blind spot is a possible deviation from a rule that only the steps before an adoption cause. Spex
+// cannot say that if pruning may have lost these steps.
+func (f ListInput) comesOfAdoption(b *spexv1.BlindSpot) bool {
+	return b.Possible.GetReason() == missingstep.Adoption && b.Possible.GetRule() != "" && f.pruningLossOf(b).instances == 0
+}
+
+// coverByAdoption lets the blind spot of the kind Adoption among spots stand for b, if b comes of that adoption and nobody has marked it
+// open. b is then a note while the adoption fails the gate, and known once the adoption is marked. All must have their own states.
+func (f ListInput) coverByAdoption(b *spexv1.BlindSpot, spots []*spexv1.BlindSpot) {
+	if !f.comesOfAdoption(b) || !isOpenOrBack(AsDeviation(b)) || f.Specs[b.Spec].decision(b.Id).GetState() == Open {
+		return
+	}
+	i := slices.IndexFunc(spots, func(a *spexv1.BlindSpot) bool { return a.Kind == Adoption && a.Spec == b.Spec })
+	switch {
+	case i < 0:
+	case isOpenOrBack(AsDeviation(spots[i])):
+		b.Note = true
+		b.Advice = fmt.Sprintf("The mark of the adoption %s covers this too.", spots[i].Id)
+	default:
+		b.State, b.Triage = Known, proto.CloneOf(spots[i].Triage)
+		b.Triage.State, b.Triage.Note = Known, "covered by the mark of the adoption "+spots[i].Id
+	}
 }
 
 // adoptionsOf returns how many instances of a specification were adopted, and when the last one was adopted by its state alone, in Unix
@@ -93,15 +129,18 @@ func (f ListInput) adoptionsOf(spec string) (n uint64, lastByState int64) {
 // judgeUnknownPast sets in d, which AsDeviation has made from b, the state of a blind spot of the kind Adoption or Unseen.
 //
 // Instances that were under way are adopted, and first meet a rule, whenever their next step comes. That is no new case of an adoption that
-// is fixed. Only a new adoption by state is, once a rule is left open after it. So is each further instance if pruning may be the cause.
+// is fixed. Only an adoption by state after the mark is, once a rule is left open after it. So is each further instance if pruning may be the cause.
 //
 // A blind spot without a mark is known if the blind spots of all its rules are, since those have covered the past until feature.ListedOnce.
 func (f ListInput) judgeUnknownPast(d *spexv1.DeviationInfo, b *spexv1.BlindSpot, now time.Time) {
+	s := f.Specs[b.Spec]
 	if b.Kind == Adoption && !f.pruningLossOf(b).recurs() {
 		_, lastByState := f.adoptionsOf(b.Spec)
+		if lastByState <= s.decision(b.Id).GetTime() { // the mark only has the time of the last finding, which may be earlier
+			lastByState = 0
+		}
 		d.Count, d.LastStoredTime = 0, Timestamp(max(min(lastByState, nanos(b.LastTime)), nanos(b.FirstTime)))
 	}
-	s := f.Specs[b.Spec]
 	if s.decision(b.Id).GetState() == "" {
 		if known := f.knownMarkOfAllRules(b, now); known != nil {
 			s.Decision = func(string) *statev1.Decision { return known }
@@ -120,20 +159,4 @@ func (f ListInput) knownMarkOfAllRules(b *spexv1.BlindSpot, now time.Time) (mark
 		}
 	}
 	return mark
-}
-
-// listsElsewhere reports whether something still stands for the findings of a rule that are not under its own blind spot: an instance whose
-// past is unknown, or one of spots that has not ended.
-func (f ListInput) listsElsewhere(
-	spec, rule string, spots []*spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked,
-) bool {
-	for _, kind := range []string{Adoption, Unseen, Restored} {
-		if f.uncheckedCountOf(&spexv1.BlindSpot{Kind: kind, Spec: spec}).instances > 0 {
-			return true
-		}
-	}
-	return slices.ContainsFunc(spots, func(b *spexv1.BlindSpot) bool {
-		standsForRule := b.Kind == Adoption || b.Kind == Unseen || b.Possible.GetRule() == rule
-		return b.Spec == spec && standsForRule && !f.hasEnded(b, req, checked)
-	})
 }

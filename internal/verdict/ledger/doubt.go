@@ -7,8 +7,6 @@ type Doubt struct {
 	Version   uint64
 	State     string
 	Instances uint64
-	// Unknown is set for running instances that have not changed since an earlier release of Spex stored them. Any rule may be unchecked.
-	Unknown bool
 	// Unchecked names the rules that are unchecked. OrderUnknown is set if the order of the steps is unknown, and ImpossibleTime if a step
 	// has an event time that cannot be true.
 	Unchecked                    []string

@@ -84,6 +84,9 @@ const (
 	// Adopted counts the instances that were adopted, from feature.ListedOnce on. It is dated by the last adoption by a state alone,
 	// as in a snapshot. It is in no reporter's totals.
 	Adopted
+	// RestoredGone counts the instances that may lack steps because of a restore, and no longer exist, from feature.RestoredGone on. It is
+	// dated by the restore. It is in no reporter's totals.
+	RestoredGone
 )
 
 // firstRefusal is the outcome of a refusal without a reason. Refusals with a reason add the number of their typesv1.Reason.
@@ -95,7 +98,7 @@ var outcomeNames = map[Outcome]string{
 	BadRecord: "bad_record", RefusedRecord: "refused_record", Incomplete: "incomplete", Edited: "edited", UnknownValue: "unknown_value",
 	Judged: "judged", Repeated: "repeated", Unchanged: "unchanged", SkipUnknown: "skip_unknown", Deleted: "deleted", AlreadyBegun: "already_begun",
 	Unmatched: "unmatched", Dropped: "dropped", RivalColumn: "rival_column", ShardLost: "shard_lost", LacksStep: "lacks_step", BeginningLost: "beginning_lost",
-	CauseLost: "cause_lost", LostCommit: "lost_commit", Adopted: "adopted",
+	CauseLost: "cause_lost", LostCommit: "lost_commit", Adopted: "adopted", RestoredGone: "restored_gone",
 }
 
 // Refused returns the outcome of a request that was refused for a reason.

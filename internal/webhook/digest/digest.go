@@ -33,8 +33,8 @@ const (
 	RuleOverdue = "rule_overdue"
 	// RuleUnchecked is a rule that could not be checked.
 	RuleUnchecked = "rule_unchecked"
-	// NotChecked is a possible deviation, or a reason for which steps were refused or dropped. Its topic has the id of that line of
-	// the list as its rule.
+	// NotChecked is a possible deviation, or anything else that was not checked. The rule of its topic ends with the id of that
+	// line of the list.
 	NotChecked = "not_checked"
 	// Withdrawn is a finding that a late step has taken back. It is selected with the kind of the finding.
 	Withdrawn = "withdrawn"

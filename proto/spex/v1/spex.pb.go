@@ -6511,7 +6511,7 @@ type ListDeviationsRequest struct {
 	WithDue bool `protobuf:"varint,940,opt,name=with_due,json=withDue,proto3" json:"with_due,omitempty"`
 	// Tell findings that have settled from those that a late step is still likely to withdraw. Without it, all count at once.
 	Settling *Settling `protobuf:"bytes,1000,opt,name=settling,proto3" json:"settling,omitempty"`
-	// Also list as not checked what concerns only instances that have finished or are gone. A test or a replay wants that.
+	// Has no effect: a list always has what was not checked in instances that have finished or are gone.
 	WithEnded bool `protobuf:"varint,1001,opt,name=with_ended,json=withEnded,proto3" json:"with_ended,omitempty"`
 	// Only deviations that have each word of this text, in any case, in their id, specification, kind, title, rule's description, owner
 	// or note. Up to 256 bytes. Like states, this field and the next two change neither the summary nor its gates.
@@ -7087,7 +7087,9 @@ type Checked struct {
 	WithdrawnSteps     uint64 `protobuf:"varint,1001,opt,name=withdrawn_steps,json=withdrawnSteps,proto3" json:"withdrawn_steps,omitempty"`
 	WithdrawnInstances uint64 `protobuf:"varint,1002,opt,name=withdrawn_instances,json=withdrawnInstances,proto3" json:"withdrawn_instances,omitempty"`
 	// How many of the steps are beginnings.
-	Beginnings    *uint64 `protobuf:"varint,1100,opt,name=beginnings,proto3,oneof" json:"beginnings,omitempty"`
+	Beginnings *uint64 `protobuf:"varint,1100,opt,name=beginnings,proto3,oneof" json:"beginnings,omitempty"`
+	// When the oldest of the held steps arrived.
+	HeldSince     *timestamppb.Timestamp `protobuf:"bytes,1500,opt,name=held_since,json=heldSince,proto3" json:"held_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7213,6 +7215,13 @@ func (x *Checked) GetBeginnings() uint64 {
 	return 0
 }
 
+func (x *Checked) GetHeldSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.HeldSince
+	}
+	return nil
+}
+
 // BlindSpot is something that was not checked. It is neither a pass nor a deviation.
 type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -7270,8 +7279,8 @@ type BlindSpot struct {
 	FirstTime *timestamppb.Timestamp `protobuf:"bytes,1403,opt,name=first_time,json=firstTime,proto3" json:"first_time,omitempty"`
 	// For a possible deviation: as in DeviationInfo, but it counts instances.
 	Course []int64 `protobuf:"varint,1404,rep,packed,name=course,proto3" json:"course,omitempty"`
-	// Set if it fails no gate, since it only says that nothing has happened: a rule has had no case, or a specification is quiet while
-	// another one is checked.
+	// Set if it fails no gate: a rule has had no case, a specification is quiet while another one is checked, or the blind spot of an
+	// adoption stands for this possible deviation.
 	Note          bool `protobuf:"varint,1500,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -12989,7 +12998,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	" \x01(\tR\rbackInRelease\x12\x1f\n" +
 	"\vassigned_by\x18\v \x01(\tR\n" +
 	"assignedBy\x12?\n" +
-	"\rassigned_time\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\fassignedTime\"\xc8\x04\n" +
+	"\rassigned_time\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\fassignedTime\"\x84\x05\n" +
 	"\aChecked\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12\x14\n" +
@@ -13005,7 +13014,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x13withdrawn_instances\x18\xea\a \x01(\x04R\x12withdrawnInstances\x12$\n" +
 	"\n" +
 	"beginnings\x18\xcc\b \x01(\x04H\x00R\n" +
-	"beginnings\x88\x01\x01\x1a:\n" +
+	"beginnings\x88\x01\x01\x12:\n" +
+	"\n" +
+	"held_since\x18\xdc\v \x01(\v2\x1a.google.protobuf.TimestampR\theldSince\x1a:\n" +
 	"\fOverdueEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01B\r\n" +
@@ -13955,187 +13966,188 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	145, // 154: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
 	140, // 155: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
 	145, // 156: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
-	73,  // 157: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	145, // 158: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	75,  // 159: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
-	73,  // 160: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	145, // 161: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	162, // 162: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
-	145, // 163: spex.v1.BlindSpot.first_time:type_name -> google.protobuf.Timestamp
-	141, // 164: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	142, // 165: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	143, // 166: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	167, // 167: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	153, // 168: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	145, // 169: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	145, // 170: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	169, // 171: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	82,  // 172: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	155, // 173: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	73,  // 174: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	61,  // 175: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	145, // 176: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	145, // 177: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	170, // 178: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	145, // 179: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	75,  // 180: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	152, // 181: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	145, // 182: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	145, // 183: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	81,  // 184: spex.v1.DeviationInfo.nearby_losses:type_name -> spex.v1.NearbyLoss
-	145, // 185: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	167, // 186: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	145, // 187: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	57,  // 188: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	84,  // 189: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	84,  // 190: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	167, // 191: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	57,  // 192: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	167, // 193: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	171, // 194: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	145, // 195: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	145, // 196: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	145, // 197: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	167, // 198: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	57,  // 199: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	89,  // 200: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	91,  // 201: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	92,  // 202: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	167, // 203: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	145, // 204: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	145, // 205: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 206: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	167, // 207: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 208: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	96,  // 209: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	94,  // 210: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	95,  // 211: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	80,  // 212: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	41,  // 213: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	102, // 214: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	100, // 215: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	80,  // 216: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	79,  // 217: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	76,  // 218: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	77,  // 219: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	74,  // 220: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	77,  // 221: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	78,  // 222: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	99,  // 223: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
-	144, // 224: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
-	172, // 225: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	173, // 226: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	101, // 227: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	145, // 228: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	157, // 229: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	145, // 230: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	168, // 231: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	174, // 232: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	175, // 233: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 234: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	176, // 235: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	105, // 236: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	104, // 237: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	106, // 238: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	106, // 239: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	145, // 240: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	108, // 241: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	109, // 242: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	145, // 243: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	168, // 244: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	168, // 245: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
-	112, // 246: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	112, // 247: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	168, // 248: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	168, // 249: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
-	112, // 250: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 251: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	168, // 252: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	117, // 253: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	117, // 254: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	117, // 255: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	118, // 256: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	109, // 257: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 258: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	168, // 259: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	131, // 260: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 261: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 262: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 263: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 264: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	30,  // 265: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	38,  // 266: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	40,  // 267: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	43,  // 268: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 269: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	45,  // 270: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	22,  // 271: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	24,  // 272: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
-	47,  // 273: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	49,  // 274: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	51,  // 275: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	54,  // 276: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	56,  // 277: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	59,  // 278: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	64,  // 279: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	67,  // 280: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	69,  // 281: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	71,  // 282: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	83,  // 283: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	86,  // 284: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	88,  // 285: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	93,  // 286: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	103, // 287: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	110, // 288: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	113, // 289: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	115, // 290: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	119, // 291: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	121, // 292: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	123, // 293: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	125, // 294: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	127, // 295: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	129, // 296: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 297: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 298: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	21,  // 299: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	20,  // 300: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	37,  // 301: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	39,  // 302: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	42,  // 303: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	44,  // 304: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 305: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	46,  // 306: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	26,  // 307: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	25,  // 308: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
-	48,  // 309: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	50,  // 310: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	53,  // 311: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	55,  // 312: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	58,  // 313: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	60,  // 314: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	66,  // 315: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	68,  // 316: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	70,  // 317: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	98,  // 318: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	85,  // 319: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	87,  // 320: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	90,  // 321: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	97,  // 322: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	107, // 323: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	111, // 324: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	114, // 325: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	116, // 326: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	120, // 327: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	122, // 328: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	124, // 329: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	126, // 330: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	128, // 331: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	130, // 332: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	297, // [297:333] is the sub-list for method output_type
-	261, // [261:297] is the sub-list for method input_type
-	261, // [261:261] is the sub-list for extension type_name
-	261, // [261:261] is the sub-list for extension extendee
-	0,   // [0:261] is the sub-list for field type_name
+	145, // 157: spex.v1.Checked.held_since:type_name -> google.protobuf.Timestamp
+	73,  // 158: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	145, // 159: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	75,  // 160: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
+	73,  // 161: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
+	145, // 162: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	162, // 163: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
+	145, // 164: spex.v1.BlindSpot.first_time:type_name -> google.protobuf.Timestamp
+	141, // 165: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	142, // 166: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	143, // 167: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	167, // 168: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	153, // 169: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	145, // 170: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	145, // 171: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	169, // 172: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	82,  // 173: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	155, // 174: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	73,  // 175: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	61,  // 176: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	145, // 177: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	145, // 178: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	170, // 179: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	145, // 180: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	75,  // 181: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	152, // 182: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	145, // 183: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	145, // 184: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	81,  // 185: spex.v1.DeviationInfo.nearby_losses:type_name -> spex.v1.NearbyLoss
+	145, // 186: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	167, // 187: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	145, // 188: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	57,  // 189: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	84,  // 190: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	84,  // 191: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	167, // 192: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	57,  // 193: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	167, // 194: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	171, // 195: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	145, // 196: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	145, // 197: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	145, // 198: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	167, // 199: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	57,  // 200: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	89,  // 201: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	91,  // 202: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	92,  // 203: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	167, // 204: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	145, // 205: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	145, // 206: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 207: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	167, // 208: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 209: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	96,  // 210: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	94,  // 211: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	95,  // 212: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	80,  // 213: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	41,  // 214: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	102, // 215: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	100, // 216: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	80,  // 217: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	79,  // 218: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	76,  // 219: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	77,  // 220: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	74,  // 221: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	77,  // 222: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	78,  // 223: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	99,  // 224: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
+	144, // 225: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
+	172, // 226: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	173, // 227: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	101, // 228: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	145, // 229: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	157, // 230: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	145, // 231: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	168, // 232: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	174, // 233: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	175, // 234: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 235: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	176, // 236: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	105, // 237: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	104, // 238: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	106, // 239: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	106, // 240: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	145, // 241: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	108, // 242: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	109, // 243: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	145, // 244: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	168, // 245: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	168, // 246: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
+	112, // 247: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	112, // 248: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	168, // 249: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	168, // 250: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
+	112, // 251: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 252: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	168, // 253: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	117, // 254: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	117, // 255: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	117, // 256: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	118, // 257: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	109, // 258: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 259: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	168, // 260: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	131, // 261: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 262: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 263: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 264: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 265: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	30,  // 266: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	38,  // 267: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	40,  // 268: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	43,  // 269: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 270: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	45,  // 271: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 272: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	24,  // 273: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
+	47,  // 274: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	49,  // 275: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	51,  // 276: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	54,  // 277: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	56,  // 278: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	59,  // 279: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	64,  // 280: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	67,  // 281: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	69,  // 282: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	71,  // 283: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	83,  // 284: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	86,  // 285: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	88,  // 286: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	93,  // 287: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	103, // 288: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	110, // 289: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	113, // 290: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	115, // 291: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	119, // 292: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	121, // 293: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	123, // 294: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	125, // 295: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	127, // 296: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	129, // 297: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 298: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 299: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 300: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 301: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	37,  // 302: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	39,  // 303: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	42,  // 304: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	44,  // 305: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 306: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	46,  // 307: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	26,  // 308: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	25,  // 309: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
+	48,  // 310: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	50,  // 311: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	53,  // 312: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	55,  // 313: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	58,  // 314: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	60,  // 315: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	66,  // 316: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	68,  // 317: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	70,  // 318: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	98,  // 319: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	85,  // 320: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	87,  // 321: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	90,  // 322: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	97,  // 323: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	107, // 324: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	111, // 325: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	114, // 326: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	116, // 327: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	120, // 328: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	122, // 329: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	124, // 330: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	126, // 331: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	128, // 332: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	130, // 333: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	298, // [298:334] is the sub-list for method output_type
+	262, // [262:298] is the sub-list for method input_type
+	262, // [262:262] is the sub-list for extension type_name
+	262, // [262:262] is the sub-list for extension extendee
+	0,   // [0:262] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }

@@ -53,7 +53,7 @@ type BlindSpotJSON struct {
 	Task      string   `json:"task"`           // what there is to do: `wait`, `send`, `report`, `specification` or `accept`
 	Advice    string   `json:"advice"`         // how to do it, in one sentence
 	FirstTime JSONTime `json:"first_time"`     // when the cluster received its first case, or since when it holds; null if that is not known
-	Note      bool     `json:"note,omitempty"` // it fails no gate: a rule has had no case, or a specification is quiet beside a checked one
+	Note      bool     `json:"note,omitempty"` // it fails no gate, as for a rule that has had no case
 
 	Possible *PossibleJSON `json:"possible,omitempty"` // only if it is a possible deviation; `count` is then the number of its instances
 }

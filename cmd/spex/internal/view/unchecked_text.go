@@ -34,7 +34,7 @@ func drawBlindSpots(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 			t.Section(p.Paint(cli.Header, strings.TrimSuffix("NOT CHECKED: "+triage.Heading(b.GetTask()), ": ")))
 		}
 		state := cli.Cell{Text: b.GetState(), Style: stateStyles[b.GetState()]}
-		if b.GetNote() && b.GetState() == triage.Open {
+		if b.GetNote() && b.GetState() != triage.Known {
 			state = cli.Cell{Text: "note"}
 		}
 		row := []any{b.GetTitle(), b.GetId(), state, triage.Amount(b), b.GetSpec(), ShowSince(b)}
