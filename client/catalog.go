@@ -25,13 +25,21 @@ const (
 // errDownloadTooLarge ends a download from a server that never stops sending.
 var errDownloadTooLarge = fmt.Errorf("client: the answer is larger than %d bytes", maxDownloadBytes)
 
-// ApplySpecification stores a specification in the cluster, as a new version if it has changed. If
-// the specification equals an earlier version, that version becomes the current one again, with its
-// model. The client begins instances in the version that it applied last, even if other programs
-// apply other versions. When no server answers, ApplySpecification returns an error. The client
-// then tries again before it begins the next instance of the specification. It does the same, with
-// ErrWrongCluster, while the steps in Async.Dir belong to another cluster.
+// ApplySpecification stores a specification in the cluster, as a new version if it has changed, and running instances move to it. If old
+// replicas may take a step that it removes, a rollout opens, which ends by itself. A file that a later one has replaced moves nothing
+// back. The Notes of the result say what was left undone.
+//
+// With a learned model, instances keep their version, an earlier version becomes the current one again, and the client begins instances
+// in the version that it applied last.
+//
+// When no server answers, ApplySpecification returns an error. The client then tries again before it begins the next instance of the
+// specification. It does the same, with ErrWrongCluster, while the steps in Async.Dir belong to another cluster.
 func (c *Client) ApplySpecification(ctx context.Context, spec *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
+	return c.ApplyWith(ctx, spec, nil)
+}
+
+// ApplyWith is ApplySpecification with options, which may be nil. They do not hold for the later attempts after an error.
+func (c *Client) ApplyWith(ctx context.Context, spec *typesv1.Specification, options *spexv1.ApplyOptions) (*spexv1.ApplySpecificationResponse, error) {
 	if proto.Size(spec) == 0 {
 		return nil, &Error{Code: codes.InvalidArgument, Reason: typesv1.Reason_REASON_INVALID_ARGUMENT, NotApplied: true, Message: "specification is missing"}
 	}
@@ -51,7 +59,7 @@ func (c *Client) ApplySpecification(ctx context.Context, spec *typesv1.Specifica
 		if err != nil {
 			return false, err
 		}
-		first := &spexv1.ApplySpecificationRequest{Namespace: c.opts.Namespace, Data: data[:min(len(data), pieceBytes)]}
+		first := &spexv1.ApplySpecificationRequest{Namespace: c.opts.Namespace, Options: options, Data: data[:min(len(data), pieceBytes)]}
 		rest := data[len(first.Data):]
 		resp, err = upload(stream, first, func() *spexv1.ApplySpecificationRequest {
 			if len(rest) == 0 {

@@ -10,8 +10,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// versions remembers which version of each specification a manager has applied. The manager
-// begins its instances in that version, whatever other programs apply meanwhile. versions also
+// versions remembers which version of each specification a manager has applied. With a learned model,
+// the manager begins its instances in that version, whatever other programs apply meanwhile. versions also
 // remembers specifications that no server has accepted yet. It is safe for concurrent use.
 type versions struct {
 	mu      sync.Mutex // guards the fields below
@@ -39,6 +39,9 @@ func (v *versions) noteApplied(s *typesv1.Specification, resp *spexv1.ApplySpeci
 	defer v.mu.Unlock()
 	v.initLocked()
 	v.applied[s.GetName()], v.accepted[s.GetName()] = resp.GetVersion(), s
+	if resp.GetMove() != nil { // the instances follow the newest version, whoever applies it
+		delete(v.applied, s.GetName())
+	}
 	delete(v.open, s.GetName())
 }
 

@@ -45,6 +45,7 @@ func (n *Node) service() *models.Service {
 		Gather: func(ctx context.Context, key machine.SpecKey, series bool) (api.Counts, []*spexv1.ShardFailure, error) {
 			return n.gatherModels(ctx, &peerv1.ReadModelsRequest{Namespace: key.Namespace, Spec: key.Name, Series: series})
 		},
+		Count: n.CountInstances, List: n.ListInstances, Migrate: n.MigrateInstances, Later: n.moves.add,
 		Deviations: n.ListDeviations, DeviatingSteps: n.deviatingSteps, CheckContext: n.checkContext,
 		Equivalent: func(ctx context.Context, v catalog.SpecView) *bool { return n.judge.Equivalent(ctx, c.machine, v) },
 		Compare: func(ctx context.Context, v catalog.SpecView, list []*typesv1.Transition) (before, after *api.Comparison, err error) {
@@ -62,10 +63,9 @@ func (n *Node) checkContext(ctx context.Context) (context.Context, context.Cance
 	return context.WithTimeout(ctx, min(budget, callctx.Share(ctx, 1, 2, budget)))
 }
 
-// ApplySpecification makes s the version with which new instances begin. It creates a new
-// version, unless an earlier version has the same content. It waits briefly until the other nodes know.
-func (n *Node) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
-	return n.service().ApplySpecification(ctx, namespace, s)
+// ApplySpecification makes s the newest version, or opens a rollout towards it, and moves the running instances.
+func (n *Node) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification, options *spexv1.ApplyOptions) (*spexv1.ApplySpecificationResponse, error) {
+	return n.service().ApplySpecification(ctx, namespace, s, options)
 }
 
 // TakeModel imports the transitions of the request into the model of the newest version of

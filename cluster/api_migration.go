@@ -52,15 +52,7 @@ func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstance
 
 // ChangeRollout begins, finishes or aborts a rollout. s is the compiled document of a request that begins one.
 func (n *Node) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRequest, s *typesv1.Specification) (*spexv1.ChangeRolloutResponse, error) {
-	return n.service().ChangeRollout(ctx, req, s, func() ([]*spexv1.StateCount, error) {
-		counts, err := n.CountInstances(ctx, &spexv1.CountInstancesRequest{
-			Namespace: req.GetNamespace(), Spec: req.GetSpec(), Limit: api.MaxStateCounts, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE,
-		})
-		if failed := counts.GetFailures(); len(failed) > 0 {
-			return nil, unavailable("shard %d did not say whether its instances need a rollout: see 'spex cluster status'", failed[0].GetShard())
-		}
-		return counts.GetStates(), err
-	})
+	return n.service().ChangeRollout(ctx, req, s)
 }
 
 // migrationTarget returns the newest version by a linearizable read, if instances can move there.

@@ -76,7 +76,7 @@ type Backend interface {
 	MarkLostCommits(ctx context.Context, req *spexv1.MarkLostCommitsRequest) (*spexv1.MarkLostCommitsResponse, error)
 
 	// ApplySpecification receives a specification that spec.FromProto accepts, in canonical form.
-	ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error)
+	ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification, options *spexv1.ApplyOptions) (*spexv1.ApplySpecificationResponse, error)
 	// GetSpecification returns a version of a specification, and the number of that version.
 	// Version 0 means the newest.
 	GetSpecification(ctx context.Context, namespace, name string, version uint64) (*typesv1.Specification, uint64, error)

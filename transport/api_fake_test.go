@@ -182,7 +182,7 @@ func (b *fakeBackend) DeleteMatching(ctx context.Context, r *spexv1.DeleteMatchi
 	return fakeAnswer(b.enter(ctx, "DeleteMatching", r), &spexv1.DeleteMatchingResponse{Deleted: 3, NextPageToken: "next"})
 }
 
-func (b *fakeBackend) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
+func (b *fakeBackend) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification, _ *spexv1.ApplyOptions) (*spexv1.ApplySpecificationResponse, error) {
 	err := b.enter(ctx, "ApplySpecification", namespace)
 	b.mu.Lock()
 	b.spec = s

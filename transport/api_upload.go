@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -24,15 +25,15 @@ const ChunkBytes = 256 << 10
 // ApplySpecification collects the pieces of a specification, checks it and passes it to the
 // backend.
 func (s *apiServer) ApplySpecification(stream grpc.ClientStreamingServer[spexv1.ApplySpecificationRequest, spexv1.ApplySpecificationResponse]) error {
-	namespace, data, err := receiveSpecification(stream)
+	req, err := receiveSpecification(stream)
 	if err != nil {
 		return err
 	}
-	if err := checkSpecElements(data); err != nil {
+	if err := checkSpecElements(req.Data); err != nil {
 		return err
 	}
 	m := new(typesv1.Specification)
-	if err := proto.Unmarshal(data, m); err != nil {
+	if err := proto.Unmarshal(req.Data, m); err != nil {
 		return refusal.Errorf(typesv1.Reason_REASON_DESERIALISATION_FAILED,
 			"data is not an encoded spex.types.v1.Specification: %v; send all pieces of the encoded specification, in order", err)
 	}
@@ -43,46 +44,49 @@ func (s *apiServer) ApplySpecification(stream grpc.ClientStreamingServer[spexv1.
 	if err != nil {
 		return api.Refusal(err)
 	}
-	if err := guard.From(stream.Context()).CheckSpec(spexv1.SpecificationService_ApplySpecification_FullMethodName, namespace, parsed.Name); err != nil {
+	if err := guard.From(stream.Context()).CheckSpec(spexv1.SpecificationService_ApplySpecification_FullMethodName, req.Namespace, parsed.Name); err != nil {
 		return err
 	}
-	response, err := s.backend.ApplySpecification(stream.Context(), namespace, parsed)
+	response, err := s.backend.ApplySpecification(stream.Context(), req.Namespace, parsed, req.Options)
 	if err != nil {
 		return err
 	}
 	return stream.SendAndClose(response)
 }
 
-// receiveSpecification collects the pieces. It refuses the upload as soon as the pieces together
+// receiveSpecification joins the pieces into one request. It refuses the upload as soon as the pieces together
 // are too large, so that a caller cannot fill the memory.
-func receiveSpecification(stream grpc.ClientStreamingServer[spexv1.ApplySpecificationRequest, spexv1.ApplySpecificationResponse]) (namespace string, data []byte, err error) {
+func receiveSpecification(stream grpc.ClientStreamingServer[spexv1.ApplySpecificationRequest, spexv1.ApplySpecificationResponse]) (*spexv1.ApplySpecificationRequest, error) {
+	req := new(spexv1.ApplySpecificationRequest)
 	for n := 0; ; n++ {
 		piece, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			break
 		}
 		if err != nil {
-			return "", nil, err
+			return nil, err
 		}
 		if n == 0 {
-			namespace = piece.GetNamespace()
-			if err := api.CheckNamespace(&namespace); err != nil {
-				return "", nil, err
+			req.Namespace, req.Options = piece.GetNamespace(), piece.GetOptions()
+			if err := cmp.Or(api.CheckNamespace(&req.Namespace), api.CheckApplyOptions(req.Options)); err != nil {
+				return nil, err
 			}
 		} else if piece.GetNamespace() != "" {
-			return "", nil, api.Malformed("namespace", "is set after the first message", "set it in the first message only")
+			return nil, api.Malformed("namespace", "is set after the first message", "set it in the first message only")
+		} else if piece.GetOptions() != nil {
+			return nil, api.Malformed("options", "is set after the first message", "set it in the first message only")
 		}
-		if len(data)+len(piece.GetData()) > api.MaxUploadBytes {
-			return "", nil, api.OverLimit("data", fmt.Sprintf("has more than %d bytes in all, which is the limit", api.MaxUploadBytes),
+		if len(req.Data)+len(piece.GetData()) > api.MaxUploadBytes {
+			return nil, api.OverLimit("data", fmt.Sprintf("has more than %d bytes in all, which is the limit", api.MaxUploadBytes),
 				fmt.Sprintf("a specification has at most %d transitions", spec.MaxTransitions))
 		}
-		data = append(data, piece.GetData()...)
+		req.Data = append(req.Data, piece.GetData()...)
 	}
-	if len(data) == 0 {
-		return "", nil, refusal.Errorf(typesv1.Reason_REASON_UPLOAD_INCOMPLETE,
+	if len(req.Data) == 0 {
+		return nil, refusal.Errorf(typesv1.Reason_REASON_UPLOAD_INCOMPLETE,
 			"data is empty; send an encoded spex.types.v1.Specification in one or more messages before closing the stream")
 	}
-	return namespace, data, nil
+	return req, nil
 }
 
 // ImportModel collects the transitions of a model and passes them to the backend.

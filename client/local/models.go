@@ -15,7 +15,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// ApplySpecification makes s the version that new instances get.
+// ApplySpecification makes s the newest version, and moves the running instances. Only this process has the directory, so no old code
+// runs beside it.
 func (e *engine) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
 	if err := api.CheckNamespace(&namespace); err != nil {
 		return nil, clientError(err)
@@ -27,7 +28,7 @@ func (e *engine) ApplySpecification(ctx context.Context, namespace string, s *ty
 	if err != nil {
 		return nil, clientError(api.Refusal(err))
 	}
-	return clientResult(e.service.ApplySpecification(ctx, namespace, def))
+	return clientResult(e.service.ApplySpecification(ctx, namespace, def, &spexv1.ApplyOptions{Deliberate: true, WithoutRollout: true}))
 }
 
 // GetSpecification returns a version of a specification.

@@ -32,6 +32,7 @@ func (e *engine) newService() *models.Service {
 		// Only a failure of the engine keeps a model from learning again, and the caller must know of that.
 		StillSealing: func(_ machine.SpecKey, _, failure error) error { return failure },
 		Gather:       e.gather, Deviations: e.ListDeviations,
+		Count: e.countStates, List: e.ListInstances, Migrate: e.MigrateInstances,
 		DeviatingSteps: func(_ context.Context, namespace, spec string) ([]*peerv1.DeviatingSteps, bool) {
 			return models.DeviatingSteps(e.shard, namespace, spec), true
 		},
@@ -135,4 +136,13 @@ func (e *engine) deviations() deviations.Service {
 			return <-results, nil
 		},
 	}
+}
+
+// countStates counts the instances of a specification by version and state.
+func (e *engine) countStates(_ context.Context, req *spexv1.CountInstancesRequest) (*spexv1.CountInstancesResponse, error) {
+	info, err := e.read(0)
+	if err != nil {
+		return nil, err
+	}
+	return e.reader.Count(req, info)
 }

@@ -13,7 +13,7 @@ x-checks: &checks
 services:
   specifications:
     <<: *command
-    command: spec apply /checks/specs --timeout 5m
+    command: spec apply /checks/specs --finish-after 1h --timeout 5m
     volumes: [*checks]
   ingest:
     <<: *command

@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"github.com/grpc-ecosystem/grpc-gateway/v2/utilities"
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 
@@ -94,8 +96,13 @@ func contentType(r *http.Request) string {
 
 // applySpecification receives a specification as YAML. JSON works too, since it is also YAML.
 func (a *API) applySpecification(ctx context.Context, w http.ResponseWriter, r *http.Request, params map[string]string) error {
-	if _, err := queryKeys(r); err != nil {
+	values, err := queryKeys(r, "deliberate", "without_rollout", "finish_after", "prune", "keep_instances", "refuse_if_unsafe")
+	if err != nil {
 		return err
+	}
+	options := new(spexv1.ApplyOptions)
+	if err := runtime.PopulateQueryParameters(options, values, utilities.NewDoubleArray(nil)); err != nil {
+		return invalid("%v", err)
 	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -113,7 +120,7 @@ func (a *API) applySpecification(ctx context.Context, w http.ResponseWriter, r *
 	if err != nil {
 		return err
 	}
-	for piece := (&spexv1.ApplySpecificationRequest{Namespace: params["namespace"]}); len(data) > 0; piece = new(spexv1.ApplySpecificationRequest) {
+	for piece := (&spexv1.ApplySpecificationRequest{Namespace: params["namespace"], Options: options}); len(data) > 0; piece = new(spexv1.ApplySpecificationRequest) {
 		n := min(len(data), pieceBytes)
 		piece.Data, data = data[:n], data[n:]
 		if err := stream.Send(piece); errors.Is(err, io.EOF) {

@@ -129,7 +129,7 @@ func (*fake) CountDropped(context.Context, *spexv1.DroppedSteps) error    { retu
 func (*fake) MarkMissing(context.Context, []*statev1.RefuseStep)          {}
 func (*fake) ConfirmMissing(context.Context, []*statev1.RefuseStep) error { return nil }
 
-func (f *fake) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
+func (f *fake) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification, _ *spexv1.ApplyOptions) (*spexv1.ApplySpecificationResponse, error) {
 	if err := f.enter(ctx, namespace); err != nil {
 		return nil, err
 	}

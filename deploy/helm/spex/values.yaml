@@ -139,6 +139,8 @@ backup:
 # After 'spex spec amend', put the amended text here too.
 #   --set-file specifications.shop.order=order.yaml
 specifications: {}
+# If a changed specification removes a step, old code may still take it, until it has not done so for this long.
+rolloutFinishAfter: 1h
 
 # A Deployment of 'spex ingest' for each entry, see docs/kubernetes.md#ingest.
 #   mapping      the mapping as YAML, or as the text of its file. It goes into a ConfigMap, and its name into the Deployment's

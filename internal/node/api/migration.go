@@ -69,3 +69,14 @@ func CheckMigrate(r *spexv1.MigrateInstancesRequest) error {
 	c.pageToken(r.PageToken)
 	return c.err
 }
+
+// CheckApplyOptions checks the options of an ApplySpecification request, which may be nil.
+func CheckApplyOptions(o *spexv1.ApplyOptions) error {
+	if o == nil {
+		return nil
+	}
+	if after := o.FinishAfter; after != nil && (!after.IsValid() || after.AsDuration() <= 0) {
+		return Malformed("finish_after", "is not a positive duration", "give a time such as 3600s, or leave it out")
+	}
+	return checkKnown("the options", o)
+}

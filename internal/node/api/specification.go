@@ -110,12 +110,17 @@ func Applied(catalog *catalog.Catalog, before catalog.SpecView, namespace string
 	if res.Changed && !res.Restored {
 		resp.TakenOver = uint32(len(i.GetTakenOver()))
 	}
-	if before.Key.Version != 0 {
-		resp.Added, resp.AddedCount = missing(s, before.Definition)
-		resp.Removed, resp.RemovedCount = missing(before.Definition, s)
-	}
-	addRemarks(resp, before.Definition, s)
+	DescribeChange(resp, before.Definition, s)
 	return resp
+}
+
+// DescribeChange sets in a response the warnings about s, and how s differs from before, which may be nil.
+func DescribeChange(resp *spexv1.ApplySpecificationResponse, before, s *typesv1.Specification) {
+	if before != nil {
+		resp.Added, resp.AddedCount = missing(s, before)
+		resp.Removed, resp.RemovedCount = missing(before, s)
+	}
+	addRemarks(resp, before, s)
 }
 
 // missing returns the first transitions that s has and other lacks, at most MaxListedTransitions. n is the number of all such

@@ -22,6 +22,7 @@ import (
 
 // Why an instance stays; see spexv1.StayedInstances.
 const (
+	Busy        = "busy"
 	Finished    = "finished"
 	Deleted     = "deleted"
 	NotSelected = "not_selected"

@@ -2,33 +2,212 @@ package models
 
 import (
 	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rollout"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// ApplySpecification makes s the version with which new instances begin. It creates a new
-// version, unless an earlier version has the same content. It waits briefly until the other nodes know.
-func (n *Service) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
-	return alone(ctx, n, func() (*spexv1.ApplySpecificationResponse, error) { return n.apply(ctx, namespace, s) })
-}
+// defaultFinishAfter is how long the rollout of a program stays open after the last step that only old code takes.
+const defaultFinishAfter = time.Hour
 
-func (n *Service) apply(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
+// ApplySpecification makes s the newest version, or opens a rollout towards it, and moves the running instances. It creates a new version,
+// unless an earlier version has the same content. It waits briefly until the other nodes know. options may be nil.
+func (n *Service) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification, options *spexv1.ApplyOptions) (*spexv1.ApplySpecificationResponse, error) {
 	if err := n.Refresh(ctx); err != nil {
 		return nil, err
 	}
 	if err := api.CheckFeatures(n.Catalog.Cluster(), s); err != nil {
 		return nil, err
 	}
-	before, _ := n.Catalog.Spec(namespace, s.GetName(), 0)
-	if before.Definition.GetRollout() != nil {
-		return n.applyDuringRollout(before, s)
+	a := &application{file: s, options: options, versions: n.Catalog.Versions(namespace, s.GetName()), level: n.Catalog.Cluster().FeatureLevel}
+	next, err := a.choose()
+	if err != nil {
+		return nil, err
 	}
-	return n.introduce(ctx, namespace, before, s)
+	var m *move
+	if a.moves {
+		m = n.planMove(ctx, a.versions, next, options.GetPrune())
+		if err := a.check(m, next); err != nil {
+			return nil, err
+		}
+	}
+	resp, err := alone(ctx, n, func() (*spexv1.ApplySpecificationResponse, error) {
+		before := a.versions.newest()
+		if !lookup.Judges(next) || !proto.Equal(next, before.Definition) {
+			return n.introduce(ctx, namespace, before, next)
+		}
+		// A command could take back a version that somebody applies just now.
+		unchanged := &catalog.Result{Version: before.Key.Version, Index: n.Catalog.Applied()}
+		n.AwaitSpread(ctx, unchanged.Index)
+		return api.Applied(n.Catalog, before, namespace, next, nil, unchanged), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if next.GetRollout() != nil {
+		a.describeRollout(resp, next)
+	}
+	resp.Notes = a.notes
+	if m != nil {
+		resp.Move = n.moveNowOrLater(ctx, m, resp)
+		resp.Notes = append(resp.Notes, m.notes()...)
+	} else if lookup.Judges(s) && len(a.versions) == 0 {
+		resp.Move = &spexv1.InstanceMove{}
+	}
+	return resp, nil
+}
+
+// An application decides what a file changes.
+type application struct {
+	file     *typesv1.Specification
+	options  *spexv1.ApplyOptions
+	versions history
+	level    uint32
+
+	// moves is set if running instances follow. noBridge says why a rollout that is needed cannot open.
+	moves    bool
+	noBridge error
+	notes    []string
+}
+
+func (a *application) note(format string, args ...any) {
+	a.notes = append(a.notes, fmt.Sprintf(format, args...))
+}
+
+// finishAfter returns after how long a rollout that the application opens ends by itself, and nil if it does not.
+func (a *application) finishAfter() *durationpb.Duration {
+	if after := a.options.GetFinishAfter(); after != nil || a.options.GetDeliberate() {
+		return after
+	}
+	return durationpb.New(defaultFinishAfter)
+}
+
+// choose returns the definition that is the newest afterwards.
+func (a *application) choose() (*typesv1.Specification, error) {
+	newest, file := a.versions.newest(), a.file
+	if newest.Definition == nil {
+		return file, nil
+	}
+	a.moves = lookup.Judges(file) && !a.options.GetKeepInstances()
+	switch {
+	case newest.Definition.GetRollout() != nil:
+		return a.chooseDuringRollout()
+	case !a.moves || !lookup.Judges(newest.Definition) || proto.Equal(newest.Definition, file):
+		return file, nil
+	}
+	plan := rollout.Plan{From: newest.Definition, To: file, Number: newest.Key.Version}
+	if a.isOutdated(newest.Definition) { // its code runs again, so it is the old side of a rollout
+		plan = rollout.Plan{From: file, To: newest.Definition, Number: a.versions.firstWith(file)}
+	}
+	if a.options.GetWithoutRollout() || !rollout.Needed(plan.From, plan.To) {
+		return plan.To, nil
+	}
+	return a.bridge(plan, a.finishAfter()), nil
+}
+
+// isOutdated reports whether a program applies a file that came before current. Such a file replaces nothing, since old replicas restart.
+func (a *application) isOutdated(current *typesv1.Specification) bool {
+	first := a.versions.firstWith(a.file)
+	if a.options.GetDeliberate() || first == 0 || first >= a.versions.firstWith(current) {
+		return false
+	}
+	a.note("a later file stays in force: to go back to this one, apply it with 'spex spec apply'")
+	return true
+}
+
+func (a *application) chooseDuringRollout() (*typesv1.Specification, error) {
+	open := a.versions.newest().Definition
+	plan, err := a.versions.openPlan()
+	if err != nil {
+		return nil, err
+	}
+	isOld, isNew, after := proto.Equal(a.file, plan.From), proto.Equal(a.file, plan.To), open.Rollout.FinishAfter
+	switch {
+	case !a.moves && !isOld && !isNew:
+		return nil, rolloutIsOpen(a.file, "this file is neither its old nor its new version")
+	case !a.moves || !isNew && a.isOutdated(plan.To):
+		return open, nil
+	case a.options.GetWithoutRollout():
+		return a.file, nil
+	case isNew:
+		return open, nil
+	case isOld && (after == nil || !a.options.GetDeliberate()):
+		a.note("this is the old file of the rollout: to go back to it, run 'spex spec rollout abort %s'", a.file.Name)
+		return open, nil
+	case isOld: // a rollback, which nobody will abort
+		plan.From, plan.To, plan.Number = plan.To, plan.From, a.versions.newest().Key.Version
+	default:
+		plan.Between, plan.To = append(plan.Between, plan.To), a.file
+	}
+	if after != nil || a.options.GetDeliberate() { // a program leaves the end to whoever has opened the rollout
+		after = a.finishAfter()
+	}
+	return a.bridge(plan, after), nil
+}
+
+// bridge returns the rollout version of a plan, or its new version if there can be none.
+func (a *application) bridge(plan rollout.Plan, finishAfter *durationpb.Duration) *typesv1.Specification {
+	plan.ChecksNewRules = true
+	both, err := plan.Bridge()
+	switch {
+	case err != nil:
+		a.noBridge = err
+		return plan.To
+	case finishAfter != nil && a.level < feature.SelfEndingRollout:
+		a.note("a rollout ends by itself only once all nodes are upgraded")
+	default:
+		both.Rollout.FinishAfter = finishAfter
+	}
+	return both
+}
+
+// check refuses a change that needs a decision, if somebody is there to take it. A program must start in any case.
+func (a *application) check(m *move, next *typesv1.Specification) error {
+	attended := a.options.GetRefuseIfUnsafe() && !proto.Equal(next, a.versions.newest().Definition)
+	switch name := a.file.GetName(); {
+	case attended && m.wouldPrune != "":
+		return invalid("nothing is applied, since this file would prune instances of %q at once, such as %q, and only a backup brings them back: "+
+			"count them with 'spex spec apply --dry-run --limit 0', and add --yes (in the API: prune) to prune them", name, m.wouldPrune)
+	case a.noBridge == nil || m.isEmpty():
+	case attended:
+		return invalid("old code may take steps that this file forbids, and no rollout of %q can allow them, since %v. "+
+			"To forbid them at once, add --rollout=false (in the API: without_rollout)", name, a.noBridge)
+	default:
+		a.note("the steps of old code are forbidden at once, since %v", a.noBridge)
+	}
+	return nil
+}
+
+// describeRollout has the response compare the files, and not the version that joins them, and says how the rollout ends.
+func (a *application) describeRollout(resp *spexv1.ApplySpecificationResponse, both *typesv1.Specification) {
+	_, to, _ := rollout.Ends(both)
+	before := a.versions.newest().Definition
+	if before.GetRollout() != nil {
+		_, before, _ = rollout.Ends(before)
+	}
+	api.DescribeChange(resp, before, to)
+	if suspended := both.Rollout.Suspended; len(suspended) > 0 {
+		a.note("not checked meanwhile: %s", triage.NameSuspended(suspended))
+	}
+	if after := both.Rollout.FinishAfter; after != nil {
+		a.note("the rollout ends by itself once no removed step was taken for %s", spec.FormatDuration(after.AsDuration()))
+	} else {
+		a.note("once the old code has stopped, run 'spex spec rollout finish %s'", both.Name)
+	}
 }
 
 // introduce makes s the newest version in place of before, which is empty if there is none.

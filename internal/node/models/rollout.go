@@ -2,54 +2,87 @@ package models
 
 import (
 	"context"
-	"fmt"
-	"strconv"
-	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/node/api"
-	"github.com/spexio/spex/internal/query"
 	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// CountStates counts all instances of one specification by version and state.
-type CountStates func() ([]*spexv1.StateCount, error)
+// history has the versions of a specification, the newest first.
+type history []catalog.SpecView
 
-// ChangeRollout begins, finishes or aborts a rollout. s is the compiled document of a request that begins one. It moves no instance.
-func (n *Service) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRequest, s *typesv1.Specification, count CountStates) (*spexv1.ChangeRolloutResponse, error) {
-	return alone(ctx, n, func() (*spexv1.ChangeRolloutResponse, error) {
-		if err := n.Refresh(ctx); err != nil {
-			return nil, err
-		}
-		if err := api.CheckFeatures(n.Catalog.Cluster(), s); err != nil {
-			return nil, err
-		}
-		versions := n.Catalog.Versions(req.Namespace, req.Spec)
-		var before catalog.SpecView
-		if len(versions) > 0 {
-			before = versions[0]
-		}
-		next, err := versionAfter(req, versions, s, count)
-		if err != nil {
-			return nil, err
-		}
-		applied, err := n.introduce(ctx, req.Namespace, before, next)
-		if err != nil {
-			return nil, err
-		}
-		return &spexv1.ChangeRolloutResponse{
-			Applied: applied, Suspended: next.GetRollout().GetSuspended(), Where: selectMovable(versions, next, applied.Version),
-		}, nil
-	})
+// newest is empty if there is no version.
+func (h history) newest() (v catalog.SpecView) {
+	if len(h) > 0 {
+		v = h[0]
+	}
+	return v
 }
 
-// versionAfter returns the definition that is the newest after a request. versions has the newest first.
-func versionAfter(req *spexv1.ChangeRolloutRequest, versions []catalog.SpecView, s *typesv1.Specification, count CountStates) (*typesv1.Specification, error) {
+// firstWith returns the lowest number of a version that is the file s or a rollout towards it, and 0 if there is none.
+func (h history) firstWith(s *typesv1.Specification) (first uint64) {
+	for _, v := range h {
+		def := v.Definition
+		if def.GetRollout() != nil {
+			_, def, _ = rollout.Ends(def)
+		}
+		if (first == 0 || v.Key.Version < first) && proto.Equal(def, s) {
+			first = v.Key.Version
+		}
+	}
+	return first
+}
+
+// openPlan returns what the open rollout is made of.
+func (h history) openPlan() (plan rollout.Plan, err error) {
+	plan.Number = h[0].Definition.Rollout.FromVersion
+	plan.From, plan.To, err = rollout.Ends(h[0].Definition)
+	for _, v := range h[1:] {
+		if err != nil || v.Definition.GetRollout() == nil {
+			break
+		}
+		var from, to *typesv1.Specification
+		from, to, err = rollout.Ends(v.Definition)
+		if !proto.Equal(from, plan.From) && !proto.Equal(to, plan.From) { // an earlier rollout, whose end was applied again later
+			break
+		}
+		plan.Between = append(plan.Between, from, to)
+	}
+	return plan, err
+}
+
+// ChangeRollout begins, finishes or aborts a rollout. s is the compiled document of a request that begins one. It moves no instance.
+func (n *Service) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRequest, s *typesv1.Specification) (*spexv1.ChangeRolloutResponse, error) {
+	if err := n.Refresh(ctx); err != nil {
+		return nil, err
+	}
+	if err := api.CheckFeatures(n.Catalog.Cluster(), s); err != nil {
+		return nil, err
+	}
+	versions := history(n.Catalog.Versions(req.Namespace, req.Spec))
+	next, err := n.versionAfter(ctx, req, versions, s)
+	if err != nil {
+		return nil, err
+	}
+	m := n.planMove(ctx, versions, next, false)
+	applied, err := alone(ctx, n, func() (*spexv1.ApplySpecificationResponse, error) {
+		return n.introduce(ctx, req.Namespace, versions.newest(), next)
+	})
+	if err != nil {
+		return nil, err
+	}
+	applied.Notes = m.notes()
+	return &spexv1.ChangeRolloutResponse{Applied: applied, Suspended: next.GetRollout().GetSuspended(), Where: m.where}, nil
+}
+
+// versionAfter returns the definition that is the newest after a request.
+func (n *Service) versionAfter(ctx context.Context, req *spexv1.ChangeRolloutRequest, versions history, s *typesv1.Specification) (*typesv1.Specification, error) {
 	begins := req.Action == spexv1.RolloutAction_ROLLOUT_ACTION_BEGIN
 	switch {
 	case len(versions) == 0 && begins:
@@ -59,50 +92,48 @@ func versionAfter(req *spexv1.ChangeRolloutRequest, versions []catalog.SpecView,
 	case !begins:
 		return endOfRollout(versions, req.Action == spexv1.RolloutAction_ROLLOUT_ACTION_ABORT)
 	case versions[0].Definition.GetRollout() != nil:
-		return correctedBridge(versions[0].Definition, s)
+		return correctedBridge(versions, s)
 	case !proto.Equal(versions[0].Definition, s):
-		return bridge(versions[0].Definition, s, versions[0].Key.Version)
+		return bridge(rollout.Plan{From: versions[0].Definition, To: s, Number: versions[0].Key.Version})
 	case len(versions) == 1 || versions[1].Definition.GetRollout() != nil:
 		return s, nil
 	}
-	// A plain apply came first. The rollout makes up for it if the version before still has instances that need one.
-	counts, err := count()
+	// The file was applied without its instances. The rollout makes up for it if the version before still has some that need one.
+	old := versions[1]
+	counts, err := n.countStates(ctx, old.Key)
 	if err != nil {
 		return nil, err
 	}
-	old := versions[1]
 	exposed := rollout.Exposed(old.Definition, s)
 	for _, c := range counts {
 		if c.SpecVersion == old.Key.Version && exposed(c.State) {
-			return bridge(old.Definition, s, old.Key.Version)
+			return bridge(rollout.Plan{From: old.Definition, To: s, Number: old.Key.Version})
 		}
 	}
 	return s, nil
 }
 
-func bridge(from, to *typesv1.Specification, number uint64) (*typesv1.Specification, error) {
-	both, err := rollout.Bridge(from, to, number)
+func bridge(plan rollout.Plan) (*typesv1.Specification, error) {
+	both, err := plan.Bridge()
 	if err != nil {
-		return nil, invalid("no rollout leads from version %d of %q to this file, since %v", number, to.GetName(), err)
+		return nil, invalid("no rollout leads from version %d of %q to this file, since %v", plan.Number, plan.To.GetName(), err)
 	}
 	return both, nil
 }
 
-// correctedBridge returns the bridge of an open rollout with s as its new version.
-func correctedBridge(open, s *typesv1.Specification) (*typesv1.Specification, error) {
-	from, to, err := rollout.Ends(open)
+// correctedBridge returns the bridge of the open rollout with s as its new version.
+func correctedBridge(versions history, s *typesv1.Specification) (*typesv1.Specification, error) {
+	plan, err := versions.openPlan()
 	switch {
 	case err != nil:
 		return nil, err
-	case proto.Equal(s, to):
-		return open, nil
-	case proto.Equal(s, from):
+	case proto.Equal(s, plan.To):
+		return versions[0].Definition, nil
+	case proto.Equal(s, plan.From):
 		return nil, rolloutIsOpen(s, "this is its old version")
 	}
-	if dropped := rollout.Dropped(to, s); dropped != "" {
-		return nil, rolloutIsOpen(s, "its new code may take "+dropped+", which this file lacks")
-	}
-	return bridge(from, s, open.Rollout.FromVersion)
+	plan.Between, plan.To = append(plan.Between, plan.To), s
+	return bridge(plan)
 }
 
 // endOfRollout returns the version that finishes or aborts a rollout. Without an open one, it returns the newest version, unless
@@ -125,31 +156,7 @@ func endOfRollout(versions []catalog.SpecView, abort bool) (*typesv1.Specificati
 			return newest, err
 		}
 	}
-	return nil, invalid("%q has no open rollout: to go back, run 'spex spec apply --rollout' with the old file", newest.GetName())
-}
-
-// applyDuringRollout answers a plain apply while a bridge is the newest version. Programs apply their file whenever they start, so
-// neither file of the rollout may end it.
-func (n *Service) applyDuringRollout(open catalog.SpecView, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
-	from, to, err := rollout.Ends(open.Definition)
-	if err != nil {
-		return nil, err
-	}
-	known := proto.Equal(s, from) || proto.Equal(s, to)
-	for _, v := range n.Catalog.Versions(open.Key.Namespace, open.Key.Name) {
-		if known || v.Definition.GetRollout() == nil {
-			break
-		}
-		_, replaced, err := rollout.Ends(v.Definition) // the new version before a correction
-		known = err == nil && proto.Equal(s, replaced)
-	}
-	if !known {
-		return nil, rolloutIsOpen(s, "this file is neither its old nor its new version")
-	}
-	return &spexv1.ApplySpecificationResponse{
-		Name: open.Key.Name, Version: open.Key.Version, PreviousVersion: open.Key.Version, CatalogIndex: n.Catalog.Applied(),
-		ModelMode: open.Model.Mode, FirstModel: s.GetFirstModel(), RolloutOpen: true,
-	}, nil
+	return nil, invalid("%q has no open rollout: to go back, apply the old file", newest.GetName())
 }
 
 func rolloutIsOpen(s *typesv1.Specification, why string) error {
@@ -160,32 +167,36 @@ func invalid(format string, args ...any) error {
 	return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, format, args...)
 }
 
-// selectMovable returns the expression for the instances that move to a version with a number: those of all versions to a bridge,
-// and else those of bridges. Versions for which the expression has no room keep their instances.
-func selectMovable(versions []catalog.SpecView, target *typesv1.Specification, number uint64) string {
-	var terms []string
-	from := target.GetRollout().GetFromVersion()
-	if from != 0 {
-		terms = append(terms, fmt.Sprintf("spec_version == %d", from))
+// FinishIfQuiet finishes the rollout of the version open, which ends by itself, once old code has taken no removed step for long enough.
+// Otherwise it returns how long that takes at least. It moves no instance; see Sweep.
+func (n *Service) FinishIfQuiet(ctx context.Context, open catalog.SpecView, now time.Time) (wait time.Duration, err error) {
+	_, to, err := rollout.Ends(open.Definition)
+	if err != nil {
+		return 0, err
 	}
-	for _, v := range versions {
-		if v.Key.Version == number || v.Key.Version == from {
-			continue
-		}
-		if from == 0 && v.Definition.GetRollout() == nil {
-			break // the versions before the last rollout
-		}
-		except, ok := rollout.Movable(v.Definition, target)
-		term := fmt.Sprintf("spec_version == %d", v.Key.Version)
-		if from == 0 { // the missing step may have gone the other way
-			term += " && !state_unknown"
-		}
-		for _, state := range except {
-			term += " && state != " + strconv.Quote(state)
-		}
-		if longer := append(terms, term); ok && len(strings.Join(longer, " || ")) <= query.MaxBytes {
-			terms = longer
+	after, last := open.Definition.Rollout.FinishAfter.AsDuration(), open.AppliedAt
+	if wait := after - now.Sub(last); wait > 0 {
+		return wait, nil
+	}
+	// A source that is behind may still have steps of the old code.
+	read := time.Unix(0, min(now.UnixNano(), n.Catalog.Horizon().Of(open.Key)))
+	tallies, failed, err := n.Gather(ctx, open.Key, false)
+	if err != nil {
+		return 0, err
+	} else if len(failed) > 0 {
+		return 0, unavailable("shard %d did not say whether old code still runs", failed[0].GetShard())
+	}
+	for _, t := range rollout.OldWay(open.Definition, to) {
+		if at := time.Unix(0, tallies[t].GetLastTime()); at.After(last) {
+			last = at
 		}
 	}
-	return strings.Join(terms, " || ")
+	if quiet := last.Add(after); read.Before(quiet) {
+		return max(quiet.Sub(now), time.Second), nil
+	}
+	// The catalog refuses this if another version was applied meanwhile.
+	_, err = alone(ctx, n, func() (*spexv1.ApplySpecificationResponse, error) {
+		return n.introduce(ctx, open.Key.Namespace, open, to)
+	})
+	return 0, err
 }

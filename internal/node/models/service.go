@@ -51,6 +51,13 @@ type Service struct {
 	// DeviatingSteps returns what the function DeviatingSteps says on all shards, and false unless each has responded.
 	DeviatingSteps func(ctx context.Context, namespace, spec string) ([]*peerv1.DeviatingSteps, bool)
 
+	// Count, List and Migrate answer the requests of these names. Later runs a move that a request had no time for; a second one for
+	// the same specification replaces it. If Later is nil, requests wait for the whole move.
+	Count   func(context.Context, *spexv1.CountInstancesRequest) (*spexv1.CountInstancesResponse, error)
+	List    func(context.Context, *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error)
+	Migrate func(context.Context, *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error)
+	Later   func(key machine.SpecKey, move func(context.Context) (done bool))
+
 	// CheckContext bounds how long an answer waits for results that it can do without.
 	CheckContext func(context.Context) (context.Context, context.CancelFunc)
 	// Equivalent reports whether a model is equivalent to its specification, and nil if that is not known in time.

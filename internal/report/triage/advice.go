@@ -346,12 +346,14 @@ var guides = map[string]guide{
 		more:   "Until then, Spex learns most new steps instead of checking them.",
 	},
 	Rollout: {
-		task: taskSpecification, group: groupSpecification, title: "a rollout is open",
+		task: taskSpecification, group: groupSpecification, marks: conditionMarks,
+		title: "a rollout is open", clause: "{specifications} in a rollout for more than a day",
 		advice: "Run 'spex spec rollout finish' once the old code has stopped, or 'spex spec rollout abort' once the new code has.",
+		more:   "A rollout that is open for a day fails the gate.",
 	},
 	Suspended: {
 		task: taskSpecification, group: groupSpecification, title: "some checks were paused during the last rollout",
-		advice: "Run 'spex spec migrate NAME' if instances that began during the rollout are still running.",
+		advice: "Run 'spex spec migrate NAME' if instances are listed as following an older version.",
 		more:   "Spex lists this until you apply the next version.",
 	},
 

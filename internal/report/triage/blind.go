@@ -193,6 +193,7 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 		}
 	}
 	list = append(list, f.uncheckedRules(req, resp.Checked)...)
+	list = append(list, f.overdueRollouts(resp.Checked, now)...)
 	for _, b := range f.BlindSpots {
 		if b.Kind == RivalColumn {
 			list = append(list, b)

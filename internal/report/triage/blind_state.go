@@ -25,6 +25,8 @@ func identify(b *spexv1.BlindSpot) {
 		reason += strconv.FormatUint(b.Count, 10)
 	case b.Kind == Restored: // each restore makes a new line
 		reason = b.LastTime.AsTime().Format(time.RFC3339)
+	case b.Kind == Rollout: // a mark covers no later rollout
+		reason = b.Since.AsTime().Format(time.RFC3339Nano)
 	case b.Kind == ShardLost:
 		reason = strconv.FormatUint(b.Count, 10)
 	}

@@ -85,7 +85,7 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 	f.addBlindSpots(resp, req, append(f.blindSpots(resp, req, now), f.unsettledSpots(resp.Checked, req, list, now)...), now)
 	resp.Accounts = sumAccounts(f.Accounts)
 	resp.Summary = f.summary(resp, req, list)
-	f.addRollouts(resp)
+	f.addRollouts(resp, now)
 	for _, r := range f.Rules {
 		r.RuleTitle = wording.Title(r.GetRule().GetDescription())
 	}

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/lookup"
@@ -14,8 +16,8 @@ import (
 )
 
 const (
-	// Rollout is the kind of the blind spot that shows an open rollout. Somebody has asked for the rollout, so its state is always known,
-	// and it fails no gate.
+	// Rollout is the kind of the blind spot that shows an open rollout. Somebody has asked for the rollout, so its state is known,
+	// and it fails no gate, until it has been open for rolloutLasts.
 	Rollout = "rollout"
 	// Suspended is the kind of the blind spot that names the rules and timeouts which an ended rollout did not check. Its state is always
 	// known too.
@@ -26,27 +28,67 @@ const (
 
 	// maxSuspended bounds the rules and timeouts that a sentence names.
 	maxSuspended = 10
+	// rolloutLasts is how long a deployment may take.
+	rolloutLasts = 24 * time.Hour
 )
 
-// addRollouts adds a blind spot for each open or just ended rollout to resp, and the number of open ones to its headline. resp.Summary must
-// be set.
-func (f ListInput) addRollouts(resp *spexv1.ListDeviationsResponse) {
+// rolloutBegan returns when the open rollout of a specification began. A correction does not count, unless the rollout ends by itself:
+// one deployment may follow the next all day.
+func (s Spec) rolloutBegan() (began time.Time) {
+	for _, v := range s.Versions {
+		r := v.Definition.GetRollout()
+		if r == nil || r.FromVersion != s.newest().Definition.Rollout.FromVersion {
+			break
+		}
+		if began = v.Applied; r.FinishAfter != nil {
+			break
+		}
+	}
+	return began
+}
+
+// openRollout returns the blind spot for the open rollout of a specification, without a state, and whether it has been open for too long.
+// It returns nil if there is none.
+func (f ListInput) openRollout(name string, now time.Time) (b *spexv1.BlindSpot, overdue bool) {
+	v := f.Specs[name].newest()
+	r := v.Definition.GetRollout()
+	if r == nil {
+		return nil, false
+	}
+	began := f.Specs[name].rolloutBegan()
+	b = &spexv1.BlindSpot{Kind: Rollout, Spec: name, SpecVersion: v.Number, FirstTime: Timestamp(began.UnixNano()), Since: Timestamp(began.UnixNano())}
+	b.Text = fmt.Sprintf("A rollout is open since %s: steps may follow version %d or the new file.", began.UTC().Format("2006-01-02 15:04:05Z"), r.FromVersion)
+	if len(r.Suspended) > 0 {
+		b.Text += " Not checked meanwhile: " + NameSuspended(r.Suspended) + "."
+	}
+	if r.FinishAfter != nil {
+		b.Text += fmt.Sprintf(" It ends by itself once no removed step was taken for %s.", spec.FormatDuration(r.FinishAfter.AsDuration()))
+	}
+	return b, now.Sub(began) >= rolloutLasts
+}
+
+// overdueRollouts returns a blind spot for each rollout that has been open for too long.
+func (f ListInput) overdueRollouts(checked []*spexv1.Checked, now time.Time) (list []*spexv1.BlindSpot) {
+	for _, c := range checked {
+		if b, overdue := f.openRollout(c.Spec, now); overdue {
+			b.Text += fmt.Sprintf(" That is more than a day: run 'spex spec rollout finish %s'.", c.Spec)
+			list = append(list, b)
+		}
+	}
+	return list
+}
+
+// addRollouts adds a known blind spot for each other open or just ended rollout to resp, and the number of these open ones to its headline.
+// resp.Summary must be set.
+func (f ListInput) addRollouts(resp *spexv1.ListDeviationsResponse, now time.Time) {
 	open := 0
 	for _, c := range resp.Checked {
-		v := f.Specs[c.Spec].newest()
-		r := v.Definition.GetRollout()
-		if r == nil {
+		if b, overdue := f.openRollout(c.Spec, now); b == nil {
 			resp.MarkedBlindSpots = append(resp.MarkedBlindSpots, f.endedRollout(c.Spec)...)
-			continue
+		} else if !overdue {
+			open++
+			resp.MarkedBlindSpots = append(resp.MarkedBlindSpots, asKnown(b))
 		}
-		open++
-		text := fmt.Sprintf("A rollout is open since %s: steps may follow version %d or the new file.", v.Applied.UTC().Format("2006-01-02 15:04:05Z"), r.FromVersion)
-		if len(r.Suspended) > 0 {
-			text += " Not checked meanwhile: " + NameSuspended(r.Suspended) + "."
-		}
-		b := rolloutSpot(Rollout, c.Spec, v, text)
-		b.Since = b.FirstTime
-		resp.MarkedBlindSpots = append(resp.MarkedBlindSpots, b)
 	}
 	if open > 0 {
 		resp.Summary.Headline += "; " + wording.Count(open, "rollout") + " open"
@@ -63,18 +105,17 @@ func (f ListInput) endedRollout(spec string) []*spexv1.BlindSpot {
 	v := versions[1]
 	text := fmt.Sprintf("The last rollout has ended. Not checked during it, and for the instances that keep its version %d: %s.",
 		v.Number, NameSuspended(v.Definition.Rollout.Suspended))
-	b := rolloutSpot(Suspended, spec, v, text)
-	b.Where = fmt.Sprintf("spec_version == %d", v.Number)
-	return []*spexv1.BlindSpot{b}
+	return []*spexv1.BlindSpot{asKnown(&spexv1.BlindSpot{
+		Kind: Suspended, Spec: spec, SpecVersion: v.Number, Text: text, FirstTime: Timestamp(v.Applied.UnixNano()),
+		Where: fmt.Sprintf("spec_version == %d", v.Number),
+	})}
 }
 
-// rolloutSpot returns a blind spot of the kind Rollout or Suspended for the rollout version v.
-func rolloutSpot(kind, spec string, v *Version, text string) *spexv1.BlindSpot {
-	b := &spexv1.BlindSpot{
-		Id: ledger.IDOf(spec, kind), Kind: kind, Spec: spec, SpecVersion: v.Number, State: Known, Text: text,
-		FirstTime: Timestamp(v.Applied.UnixNano()),
-	}
+// asKnown completes a blind spot of the kind Rollout or Suspended that needs no mark.
+func asKnown(b *spexv1.BlindSpot) *spexv1.BlindSpot {
+	b.Id, b.State = ledger.IDOf(b.Spec, b.Kind), Known
 	guideOf(b).describe(b)
+	b.Marks = nil
 	return b
 }
 
@@ -95,7 +136,7 @@ func (s Spec) cameWithRollout(r *typesv1.Rule) bool {
 }
 
 // adviseRollout sets the Advice of a deviation that is open or back although the newest version allows it: how many instances of older
-// versions are still at risk, and that a rollout avoids this.
+// versions are still at risk.
 func (f ListInput) adviseRollout(d *spexv1.DeviationInfo) {
 	allowed := d.Triage.GetByVersion() != 0 || f.Specs[d.Spec].newest().enables(d)
 	if !allowed || !isOpenOrBack(d) {
@@ -107,8 +148,12 @@ func (f ListInput) adviseRollout(d *spexv1.DeviationInfo) {
 			exposed += b.Count
 		}
 	}
+	if exposed == 0 {
+		d.Advice = "The newest version allows this."
+		return
+	}
 	d.Advice = fmt.Sprintf("The newest version allows this, and the change could still accuse %s of older versions. "+
-		"'spex spec apply --rollout' allows both ways during a deployment.",
+		"'spex spec migrate' moves them.",
 		wording.Count(exposed, "running instance"))
 }
 

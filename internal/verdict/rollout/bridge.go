@@ -29,6 +29,23 @@ import (
 // Bridge returns the compiled rollout version that allows what either of the compiled versions from and to allows. number is the version
 // number of from. The error says why there can be no such version, and what to do.
 func Bridge(from, to *typesv1.Specification, number uint64) (*typesv1.Specification, error) {
+	return Plan{From: from, To: to, Number: number}.Bridge()
+}
+
+// A Plan says what a rollout version is made of.
+type Plan struct {
+	// From and To are the compiled old and new version, and Number is the version number of From.
+	From, To *typesv1.Specification
+	Number   uint64
+	// Between has the earlier new versions of a rollout that was corrected. Their code may run too, so their transitions and times count.
+	Between []*typesv1.Specification
+	// ChecksNewRules holds the old code to a new rule too, if that code reports all that the rule reads.
+	ChecksNewRules bool
+}
+
+// Bridge returns the compiled rollout version. The error says why there can be no such version, and what to do.
+func (p Plan) Bridge() (*typesv1.Specification, error) {
+	from, to := p.From, p.To
 	if !lookup.Judges(from) || !lookup.Judges(to) {
 		return nil, errors.New("a learned model may have its own names for states, so Spex cannot tell which ones correspond: " +
 			"give both versions 'model: specification', or write a version that allows both ways, apply it and migrate")
@@ -42,22 +59,30 @@ func Bridge(from, to *typesv1.Specification, number uint64) (*typesv1.Specificat
 	if err != nil {
 		return nil, err
 	}
-	if err := joinTransitions(both, old, next); err != nil {
+	ends := []*indexedVersion{newIndexedVersion(from), newIndexedVersion(to)}
+	newer := []*spec.Specification{next}
+	for _, def := range p.Between {
+		s, err := spec.FromProto(def)
+		if err != nil {
+			return nil, err
+		}
+		ends, newer = append(ends, newIndexedVersion(def)), append(newer, s)
+	}
+	if err := joinTransitions(both, old, newer); err != nil {
 		return nil, err
 	}
 	both.Normalize()
 	if err := both.Validate(); err != nil {
 		return nil, fmt.Errorf("both versions together are not valid: %w", err)
 	}
-	ends := []*indexedVersion{newIndexedVersion(from), newIndexedVersion(to)}
 	joinRetention(both, ends)
-	suspended := joinRules(both, ends)
+	suspended := joinRules(both, ends, p.ChecksNewRules)
 	suspended = append(suspended, joinTimeouts(both, ends)...)
 	bridge, err := compile.Specification(both.Proto())
 	if err != nil {
 		return nil, fmt.Errorf("both versions together are not valid: %w", err)
 	}
-	bridge.Rollout = &typesv1.Rollout{FromVersion: number, From: encode(from), To: encode(to), Suspended: suspended}
+	bridge.Rollout = &typesv1.Rollout{FromVersion: p.Number, From: encode(from), To: encode(to), Suspended: suspended}
 	return bridge, nil
 }
 

@@ -2,7 +2,9 @@ package rollout
 
 import (
 	"slices"
+	"time"
 
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -45,35 +47,108 @@ func Exposed(own, newest *typesv1.Specification) func(state string) bool {
 	return func(state string) bool { return exposed[state] }
 }
 
-// Movable says which instances a rollout may migrate from the compiled version own to target, without accusing them of their earlier steps
-// and without having them time out or be pruned sooner. If ok is false, none may move. Otherwise all may, but for those in one of the
-// states in except.
-func Movable(own, target *typesv1.Specification) (except []string, ok bool) {
+// Needed reports whether the compiled version to could accuse or refuse the code of the version from for what that code does.
+func Needed(from, to *typesv1.Specification) bool {
+	old, next := newIndexedVersion(from), newIndexedVersion(to)
+	for _, t := range from.GetTransitions() {
+		_, forbidden := next.table.Find(transitionOf(t))
+		if forbidden != "" || len(next.table.Targets(t.From, t.Action)) > 1 && len(old.table.Targets(t.From, t.Action)) == 1 {
+			return true
+		}
+	}
+	for _, r := range to.GetRules() {
+		appliesToOld := slices.ContainsFunc(r.Actions, func(action string) bool { return !old.lacks(action) })
+		awaitsNew := len(r.Expect) > 0 && !slices.ContainsFunc(r.Expect, old.table.HasAction)
+		if appliesToOld && (awaitsNew || countsWhatLacks(r, old)) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(old.states, func(state string) bool { return timesOutFinished(old, next, state) })
+}
+
+// timesOutFinished reports whether next goes on from a state in which the instances of old have finished, and has them time out there.
+func timesOutFinished(old, next *indexedVersion, state string) bool {
+	goesOn := old.table.HasState(state) && old.table.Final(state) && next.table.HasState(state) && !next.table.Final(state)
+	return goesOn && next.timeoutIn(state).stricter(old.timeoutIn(state))
+}
+
+// A Wait holds instances in a state back from a move: those whose last step is at least Limit old. A Limit of 0 holds all.
+type Wait struct {
+	State string
+	Limit time.Duration
+}
+
+// Movable says which instances may move from the compiled version own to target, without being accused of what their code was allowed
+// to do. If ok is false, none may move. Otherwise all may, but for those that wait. It disregards the retention.
+func Movable(own, target *typesv1.Specification) (waits []Wait, ok bool) {
 	from, to := newIndexedVersion(own), newIndexedVersion(target)
+	oldCode, leaves, enters := from, own.GetRollout() != nil, target.GetRollout() != nil
+	if leaves {
+		old, _, _ := Ends(own) // an old version that cannot be read lacks everything
+		oldCode = newIndexedVersion(old)
+	}
 	for _, r := range target.GetRules() {
 		needs := rules.NeedsOf(r)
 		// A migration to a rollout version leaves totals and deadlines unchecked if the code of another version may have caused them.
-		judgesPast := len(needs.Meta) > 0 || needs.WholePast && target.GetRollout() == nil
-		if judgesPast && !from.hasRule(r) {
+		judgesPast := len(r.Expect)+len(r.ForEvery) > 0 || countsWhatLacks(r, oldCode)
+		if (leaves || enters) && !from.hasRule(r) && (!oldCode.readsMeta(needs.Meta) || judgesPast && !enters) {
 			return nil, false
 		}
 	}
 	for _, state := range to.states {
-		sooner := to.timeoutIn(state).stricter(from.timeoutIn(state)) || to.retentionIn(state) < from.retentionIn(state)
-		if sooner && from.table.HasState(state) {
-			except = append(except, state)
+		switch timeout := to.timeoutIn(state); {
+		case !from.table.HasState(state) || !timeout.stricter(from.timeoutIn(state)):
+		case timesOutFinished(oldCode, to, state):
+			waits = append(waits, Wait{State: state})
+		case leaves || enters:
+			waits = append(waits, Wait{state, timeout.after})
 		}
 	}
-	return except, true
+	return waits, true
 }
 
-// Dropped returns, as text, a transition of version that other forbids, or "" if there is none.
-func Dropped(version, other *typesv1.Specification) string {
-	table := lookup.New(other)
-	for _, t := range version.GetTransitions() {
-		if _, forbidden := table.Find(transitionOf(t)); forbidden != "" {
-			return transitionOf(t).String()
+// PrunedSooner returns the states of both versions in which target prunes instances sooner than own does.
+func PrunedSooner(own, target *typesv1.Specification) (states []string) {
+	from, to := newIndexedVersion(own), newIndexedVersion(target)
+	for _, state := range to.states {
+		if from.table.HasState(state) && to.retentionIn(state) < from.retentionIn(state) {
+			states = append(states, state)
 		}
 	}
-	return ""
+	return states
+}
+
+// OldWay returns the transitions of a rollout version that only old code takes. Those that leave a removed state are not among them,
+// since the new code may have to finish what the old code began.
+func OldWay(bridge, to *typesv1.Specification) (old []spec.Transition) {
+	both, next := lookup.New(bridge), lookup.New(to)
+	for _, t := range bridge.GetTransitions() {
+		known, allowed := false, false
+		for _, from := range both.Members(t.From) {
+			known = known || next.HasState(from)
+			for _, target := range both.Members(t.To) {
+				_, forbidden := next.Find(spec.Transition{From: from, Action: t.Action, To: target})
+				allowed = allowed || forbidden == ""
+			}
+		}
+		if known && !allowed {
+			old = append(old, transitionOf(t))
+		}
+	}
+	return old
+}
+
+// Stranded returns a function that reports whether the instances of own in a state keep that version for good reason: own is a rollout
+// version, and either newest would time out the instances that have finished there, or it lacks the state and has no other rules.
+func Stranded(own, newest *typesv1.Specification) func(state string) bool {
+	from, _, err := Ends(own)
+	if own.GetRollout() == nil || err != nil {
+		return func(string) bool { return false }
+	}
+	old, next := newIndexedVersion(from), newIndexedVersion(newest)
+	both := newIndexedVersion(own)
+	sameRules := !slices.ContainsFunc(newest.GetRules(), func(r *typesv1.Rule) bool { return !both.hasRule(r) })
+	return func(state string) bool {
+		return sameRules && !next.table.HasState(state) || timesOutFinished(old, next, state)
+	}
 }

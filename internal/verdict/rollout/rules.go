@@ -14,18 +14,20 @@ import (
 )
 
 // joinRules adds the rules of the old and the new version (ends) to the rollout version both, joined so that a step breaks a rule only if
-// neither version allows the step. It returns the names of the rules that it had to suspend, entirely or for some actions.
-func joinRules(both *spec.Specification, ends []*indexedVersion) (suspended []string) {
+// neither version allows the step. It returns the names of the rules that it had to suspend, entirely or for some actions. For checksNew,
+// see Plan.ChecksNewRules.
+func joinRules(both *spec.Specification, ends []*indexedVersion, checksNew bool) (suspended []string) {
 	vague := map[string]bool{} // the actions that may lead to a joined state
 	for _, t := range both.Transitions {
 		vague[t.Action] = vague[t.Action] || strings.Contains(t.To, lookup.Or)
 	}
 	for _, p := range pairRules(ends[0], ends[1]) {
 		r, ok := p.join()
+		forBoth := checksNew && p.own == ends[1] && p.other.reportsInputsOf(p.rule)
 		var left []string
 		for _, action := range union(p.rule.Actions, p.counterpart.GetActions()) {
 			needsState := vague[action] && (rules.NeedsOf(p.rule).State || rules.NeedsOf(p.counterpart).State)
-			if needsState || !p.checks(action) {
+			if needsState || !forBoth && !p.checks(action) {
 				left = append(left, action)
 			}
 		}

@@ -11,9 +11,10 @@ import (
 	"github.com/spexio/spex/internal/verdict/lookup"
 )
 
-// joinTransitions gives the rollout version both the transitions of old and next. It joins them part by part, since old code may move one
+// joinTransitions gives the rollout version both the transitions of old and of the newer versions. It joins them part by part, since old code may move one
 // part while new code moves another.
-func joinTransitions(both, old, next *spec.Specification) error {
+func joinTransitions(both, old *spec.Specification, newer []*spec.Specification) error {
+	next := newer[0] // the others were joined with old before
 	if !slices.EqualFunc(old.Parts, next.Parts, func(a, b spec.Part) bool { return a.Name == b.Name }) {
 		return errors.New("the parts or their order change, and with them the name of every state: give the new workflow another name")
 	}
@@ -22,7 +23,7 @@ func joinTransitions(both, old, next *spec.Specification) error {
 			old.InitialState, next.InitialState)
 	}
 	if len(old.Parts) == 0 {
-		whole, err := joinSystems(old, next)
+		whole, err := joinSystems(old, newer)
 		both.InitialState, both.Transitions, both.Stays = whole.InitialState, whole.Transitions, whole.Stays
 		return err
 	}
@@ -35,7 +36,11 @@ func joinTransitions(both, old, next *spec.Specification) error {
 				return fmt.Errorf("the part %q takes the action %q in only one version: give the new action another name", p.Name, action)
 			}
 		}
-		part, err := joinSystems(a, b)
+		var parts []*spec.Specification
+		for _, s := range newer {
+			parts = append(parts, partAsSpecification(s.Parts[i]))
+		}
+		part, err := joinSystems(a, parts)
 		if err != nil {
 			return err
 		}
@@ -49,17 +54,19 @@ func partAsSpecification(p spec.Part) *spec.Specification {
 	return &spec.Specification{InitialState: p.InitialState, Transitions: p.Transitions, Stays: p.Stays}
 }
 
-// joinSystems returns the union of the transitions of two versions that have no parts and the same initial state. It adds a joined state
+// joinSystems returns the union of the transitions of versions that have no parts and the same initial state. It adds a joined state
 // wherever a step that names no target could lead to different states.
-func joinSystems(old, next *spec.Specification) (spec.Part, error) {
+func joinSystems(old *spec.Specification, newer []*spec.Specification) (spec.Part, error) {
 	both := spec.Part{InitialState: old.InitialState}
-	states := union(old.States(), next.States())
+	states, systems := old.States(), []transitionSystem{newTransitionSystem(old)}
+	for _, s := range newer {
+		states, systems = union(states, s.States()), append(systems, newTransitionSystem(s))
+	}
 	for _, state := range states {
 		if strings.Contains(state, lookup.Or) {
 			return both, fmt.Errorf("the state %q has %q in its name, which a rollout writes between states: rename it first", state, lookup.Or)
 		}
 	}
-	systems := []transitionSystem{newTransitionSystem(old), newTransitionSystem(next)}
 	known, staying := setOf(states), map[string][]string{}
 	for ; len(states) > 0; states = states[1:] {
 		state := states[0]

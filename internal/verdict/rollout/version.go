@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -104,4 +105,22 @@ func sameMeaning(a, b *typesv1.Rule) bool {
 
 func sameKeys(a, b *typesv1.Rule) bool {
 	return slices.Equal(a.Per, b.Per) && slices.Equal(a.ForEvery, b.ForEvery)
+}
+
+// reportsInputsOf reports whether the code of a version is known to send the data and the metadata that a rule of another version reads.
+func (v *indexedVersion) reportsInputsOf(r *typesv1.Rule) bool {
+	needs := rules.NeedsOf(r)
+	undeclared := func(field string) bool {
+		return !slices.ContainsFunc(v.def.GetData(), func(f *typesv1.DataField) bool { return f.GetName() == field })
+	}
+	return !slices.ContainsFunc(slices.Concat(needs.Fields, needs.Keys), undeclared) && v.readsMeta(needs.Meta)
+}
+
+// readsMeta reports whether the rules of a version read all of some fields of the metadata.
+func (v *indexedVersion) readsMeta(fields []string) bool {
+	for _, r := range v.def.GetRules() {
+		read := rules.NeedsOf(r).Meta
+		fields = slices.DeleteFunc(slices.Clone(fields), func(field string) bool { return slices.Contains(read, field) })
+	}
+	return len(fields) == 0
 }

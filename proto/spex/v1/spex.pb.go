@@ -609,7 +609,7 @@ func (x Forbidden_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Forbidden_Action.Descriptor instead.
 func (Forbidden_Action) EnumDescriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55, 0}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57, 0}
 }
 
 // ReadInfo states how fresh a response is.
@@ -4687,8 +4687,10 @@ func (x *DeleteMatchingResponse) GetUnevaluatedError() string {
 type ApplySpecificationRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the first message.
-	Namespace     string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Data      []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	// In the first message.
+	Options       *ApplyOptions `protobuf:"bytes,1500,opt,name=options,proto3" json:"options,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4737,6 +4739,184 @@ func (x *ApplySpecificationRequest) GetData() []byte {
 	return nil
 }
 
+func (x *ApplySpecificationRequest) GetOptions() *ApplyOptions {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
+// ApplyOptions say how a new version reaches the running instances. The defaults suit a program that applies its file whenever it
+// starts. They mean nothing for a learned model, whose instances keep their version.
+type ApplyOptions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A person or a pipeline applies the file. So it also replaces a version that came after it, and a rollout waits for ChangeRollout.
+	Deliberate bool `protobuf:"varint,1,opt,name=deliberate,proto3" json:"deliberate,omitempty"`
+	// No old code runs: the steps that the file removes are forbidden at once, and an open rollout ends.
+	WithoutRollout bool `protobuf:"varint,2,opt,name=without_rollout,json=withoutRollout,proto3" json:"without_rollout,omitempty"`
+	// A rollout ends by itself once no removed step was taken for this long. The default is an hour, or never if deliberate is set.
+	FinishAfter *durationpb.Duration `protobuf:"bytes,3,opt,name=finish_after,json=finishAfter,proto3" json:"finish_after,omitempty"`
+	// Instances move even if the new version prunes them at once. Otherwise they stay.
+	Prune bool `protobuf:"varint,4,opt,name=prune,proto3" json:"prune,omitempty"`
+	// Only new instances get the version, and no rollout opens.
+	KeepInstances bool `protobuf:"varint,5,opt,name=keep_instances,json=keepInstances,proto3" json:"keep_instances,omitempty"`
+	// Refuse a changed file that needs prune or without_rollout, instead of applying it with a note.
+	RefuseIfUnsafe bool `protobuf:"varint,6,opt,name=refuse_if_unsafe,json=refuseIfUnsafe,proto3" json:"refuse_if_unsafe,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ApplyOptions) Reset() {
+	*x = ApplyOptions{}
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ApplyOptions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ApplyOptions) ProtoMessage() {}
+
+func (x *ApplyOptions) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ApplyOptions.ProtoReflect.Descriptor instead.
+func (*ApplyOptions) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *ApplyOptions) GetDeliberate() bool {
+	if x != nil {
+		return x.Deliberate
+	}
+	return false
+}
+
+func (x *ApplyOptions) GetWithoutRollout() bool {
+	if x != nil {
+		return x.WithoutRollout
+	}
+	return false
+}
+
+func (x *ApplyOptions) GetFinishAfter() *durationpb.Duration {
+	if x != nil {
+		return x.FinishAfter
+	}
+	return nil
+}
+
+func (x *ApplyOptions) GetPrune() bool {
+	if x != nil {
+		return x.Prune
+	}
+	return false
+}
+
+func (x *ApplyOptions) GetKeepInstances() bool {
+	if x != nil {
+		return x.KeepInstances
+	}
+	return false
+}
+
+func (x *ApplyOptions) GetRefuseIfUnsafe() bool {
+	if x != nil {
+		return x.RefuseIfUnsafe
+	}
+	return false
+}
+
+// InstanceMove says how far running instances have moved to a version that was applied.
+type InstanceMove struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Moved uint64                 `protobuf:"varint,1,opt,name=moved,proto3" json:"moved,omitempty"`
+	// Of those moved: the instances with a rule that could not be rebuilt, those that are past a new deadline, and those that are pruned now.
+	Unchecked uint64 `protobuf:"varint,2,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
+	Overdue   uint64 `protobuf:"varint,3,opt,name=overdue,proto3" json:"overdue,omitempty"`
+	Expired   uint64 `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`
+	// Set if instances are left to move. The node goes on with them. To wait for them, call MigrateInstances with this expression.
+	Remaining     string `protobuf:"bytes,5,opt,name=remaining,proto3" json:"remaining,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InstanceMove) Reset() {
+	*x = InstanceMove{}
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstanceMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstanceMove) ProtoMessage() {}
+
+func (x *InstanceMove) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstanceMove.ProtoReflect.Descriptor instead.
+func (*InstanceMove) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *InstanceMove) GetMoved() uint64 {
+	if x != nil {
+		return x.Moved
+	}
+	return 0
+}
+
+func (x *InstanceMove) GetUnchecked() uint64 {
+	if x != nil {
+		return x.Unchecked
+	}
+	return 0
+}
+
+func (x *InstanceMove) GetOverdue() uint64 {
+	if x != nil {
+		return x.Overdue
+	}
+	return 0
+}
+
+func (x *InstanceMove) GetExpired() uint64 {
+	if x != nil {
+		return x.Expired
+	}
+	return 0
+}
+
+func (x *InstanceMove) GetRemaining() string {
+	if x != nil {
+		return x.Remaining
+	}
+	return ""
+}
+
 type ApplySpecificationResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -4771,15 +4951,19 @@ type ApplySpecificationResponse struct {
 	// The rules, fields and timeouts that differ from the previous version, for people: the old form after "-", the new one after
 	// "+". After 100, a last element counts the rest.
 	Changes []string `protobuf:"bytes,501,rep,name=changes,proto3" json:"changes,omitempty"`
-	// The version allows both ways of an open rollout. Applying the old or the new file of the rollout changes nothing.
-	RolloutOpen   bool `protobuf:"varint,505,opt,name=rollout_open,json=rolloutOpen,proto3" json:"rollout_open,omitempty"`
+	// The version allows both ways of an open rollout.
+	RolloutOpen bool `protobuf:"varint,505,opt,name=rollout_open,json=rolloutOpen,proto3" json:"rollout_open,omitempty"`
+	// Absent for a learned model, with keep_instances, and from a node of v0.8.0.
+	Move *InstanceMove `protobuf:"bytes,1500,opt,name=move,proto3" json:"move,omitempty"`
+	// For people: how the rollout ends and what it does not check, or why the file or some instances were left out.
+	Notes         []string `protobuf:"bytes,1501,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ApplySpecificationResponse) Reset() {
 	*x = ApplySpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4791,7 +4975,7 @@ func (x *ApplySpecificationResponse) String() string {
 func (*ApplySpecificationResponse) ProtoMessage() {}
 
 func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4804,7 +4988,7 @@ func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationResponse.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ApplySpecificationResponse) GetName() string {
@@ -4947,6 +5131,20 @@ func (x *ApplySpecificationResponse) GetRolloutOpen() bool {
 	return false
 }
 
+func (x *ApplySpecificationResponse) GetMove() *InstanceMove {
+	if x != nil {
+		return x.Move
+	}
+	return nil
+}
+
+func (x *ApplySpecificationResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
 type GetSpecificationRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -4959,7 +5157,7 @@ type GetSpecificationRequest struct {
 
 func (x *GetSpecificationRequest) Reset() {
 	*x = GetSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4971,7 +5169,7 @@ func (x *GetSpecificationRequest) String() string {
 func (*GetSpecificationRequest) ProtoMessage() {}
 
 func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4984,7 +5182,7 @@ func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*GetSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetSpecificationRequest) GetNamespace() string {
@@ -5019,7 +5217,7 @@ type GetSpecificationResponse struct {
 
 func (x *GetSpecificationResponse) Reset() {
 	*x = GetSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5031,7 +5229,7 @@ func (x *GetSpecificationResponse) String() string {
 func (*GetSpecificationResponse) ProtoMessage() {}
 
 func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5044,7 +5242,7 @@ func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*GetSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetSpecificationResponse) GetVersion() uint64 {
@@ -5079,7 +5277,7 @@ type ListSpecificationsRequest struct {
 
 func (x *ListSpecificationsRequest) Reset() {
 	*x = ListSpecificationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5091,7 +5289,7 @@ func (x *ListSpecificationsRequest) String() string {
 func (*ListSpecificationsRequest) ProtoMessage() {}
 
 func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5104,7 +5302,7 @@ func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsRequest.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListSpecificationsRequest) GetNamespace() string {
@@ -5168,7 +5366,7 @@ type SpecificationInfo struct {
 
 func (x *SpecificationInfo) Reset() {
 	*x = SpecificationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5180,7 +5378,7 @@ func (x *SpecificationInfo) String() string {
 func (*SpecificationInfo) ProtoMessage() {}
 
 func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5193,7 +5391,7 @@ func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationInfo.ProtoReflect.Descriptor instead.
 func (*SpecificationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SpecificationInfo) GetName() string {
@@ -5267,7 +5465,7 @@ type ListSpecificationsResponse struct {
 
 func (x *ListSpecificationsResponse) Reset() {
 	*x = ListSpecificationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5279,7 +5477,7 @@ func (x *ListSpecificationsResponse) String() string {
 func (*ListSpecificationsResponse) ProtoMessage() {}
 
 func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5292,7 +5490,7 @@ func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsResponse.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListSpecificationsResponse) GetSpecifications() []*SpecificationInfo {
@@ -5340,7 +5538,7 @@ type DeleteSpecificationRequest struct {
 
 func (x *DeleteSpecificationRequest) Reset() {
 	*x = DeleteSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5352,7 +5550,7 @@ func (x *DeleteSpecificationRequest) String() string {
 func (*DeleteSpecificationRequest) ProtoMessage() {}
 
 func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5365,7 +5563,7 @@ func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeleteSpecificationRequest) GetNamespace() string {
@@ -5391,7 +5589,7 @@ type DeleteSpecificationResponse struct {
 
 func (x *DeleteSpecificationResponse) Reset() {
 	*x = DeleteSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5403,7 +5601,7 @@ func (x *DeleteSpecificationResponse) String() string {
 func (*DeleteSpecificationResponse) ProtoMessage() {}
 
 func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5416,7 +5614,7 @@ func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DeleteSpecificationResponse) GetCatalogIndex() uint64 {
@@ -5435,7 +5633,7 @@ type ListModelsRequest struct {
 
 func (x *ListModelsRequest) Reset() {
 	*x = ListModelsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5447,7 +5645,7 @@ func (x *ListModelsRequest) String() string {
 func (*ListModelsRequest) ProtoMessage() {}
 
 func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5460,7 +5658,7 @@ func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsRequest.ProtoReflect.Descriptor instead.
 func (*ListModelsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListModelsRequest) GetNamespace() string {
@@ -5492,7 +5690,7 @@ type ModelInfo struct {
 
 func (x *ModelInfo) Reset() {
 	*x = ModelInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5504,7 +5702,7 @@ func (x *ModelInfo) String() string {
 func (*ModelInfo) ProtoMessage() {}
 
 func (x *ModelInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5517,7 +5715,7 @@ func (x *ModelInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelInfo.ProtoReflect.Descriptor instead.
 func (*ModelInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ModelInfo) GetSpec() string {
@@ -5601,7 +5799,7 @@ type ListModelsResponse struct {
 
 func (x *ListModelsResponse) Reset() {
 	*x = ListModelsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5613,7 +5811,7 @@ func (x *ListModelsResponse) String() string {
 func (*ListModelsResponse) ProtoMessage() {}
 
 func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5626,7 +5824,7 @@ func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsResponse.ProtoReflect.Descriptor instead.
 func (*ListModelsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListModelsResponse) GetModels() []*ModelInfo {
@@ -5657,7 +5855,7 @@ type GetModelRequest struct {
 
 func (x *GetModelRequest) Reset() {
 	*x = GetModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5669,7 +5867,7 @@ func (x *GetModelRequest) String() string {
 func (*GetModelRequest) ProtoMessage() {}
 
 func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5682,7 +5880,7 @@ func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelRequest.ProtoReflect.Descriptor instead.
 func (*GetModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GetModelRequest) GetNamespace() string {
@@ -5735,7 +5933,7 @@ type GetModelResponse struct {
 
 func (x *GetModelResponse) Reset() {
 	*x = GetModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5747,7 +5945,7 @@ func (x *GetModelResponse) String() string {
 func (*GetModelResponse) ProtoMessage() {}
 
 func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5760,7 +5958,7 @@ func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelResponse.ProtoReflect.Descriptor instead.
 func (*GetModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GetModelResponse) GetInfo() *ModelInfo {
@@ -5825,7 +6023,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5837,7 +6035,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5850,7 +6048,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Activity) GetCount() uint64 {
@@ -5906,7 +6104,7 @@ type Frequency struct {
 
 func (x *Frequency) Reset() {
 	*x = Frequency{}
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5918,7 +6116,7 @@ func (x *Frequency) String() string {
 func (*Frequency) ProtoMessage() {}
 
 func (x *Frequency) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5931,7 +6129,7 @@ func (x *Frequency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frequency.ProtoReflect.Descriptor instead.
 func (*Frequency) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Frequency) GetTime() *timestamppb.Timestamp {
@@ -5961,7 +6159,7 @@ type Coverage struct {
 
 func (x *Coverage) Reset() {
 	*x = Coverage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5973,7 +6171,7 @@ func (x *Coverage) String() string {
 func (*Coverage) ProtoMessage() {}
 
 func (x *Coverage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5986,7 +6184,7 @@ func (x *Coverage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
 func (*Coverage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Coverage) GetSeen() uint32 {
@@ -6027,7 +6225,7 @@ type ImportModelRequest struct {
 
 func (x *ImportModelRequest) Reset() {
 	*x = ImportModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6039,7 +6237,7 @@ func (x *ImportModelRequest) String() string {
 func (*ImportModelRequest) ProtoMessage() {}
 
 func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6052,7 +6250,7 @@ func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelRequest.ProtoReflect.Descriptor instead.
 func (*ImportModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ImportModelRequest) GetNamespace() string {
@@ -6111,7 +6309,7 @@ type Forbidden struct {
 
 func (x *Forbidden) Reset() {
 	*x = Forbidden{}
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6123,7 +6321,7 @@ func (x *Forbidden) String() string {
 func (*Forbidden) ProtoMessage() {}
 
 func (x *Forbidden) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6136,7 +6334,7 @@ func (x *Forbidden) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forbidden.ProtoReflect.Descriptor instead.
 func (*Forbidden) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Forbidden) GetAction() Forbidden_Action {
@@ -6176,7 +6374,7 @@ type ImportModelResponse struct {
 
 func (x *ImportModelResponse) Reset() {
 	*x = ImportModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6188,7 +6386,7 @@ func (x *ImportModelResponse) String() string {
 func (*ImportModelResponse) ProtoMessage() {}
 
 func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6201,7 +6399,7 @@ func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelResponse.ProtoReflect.Descriptor instead.
 func (*ImportModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ImportModelResponse) GetModel() *ModelInfo {
@@ -6250,7 +6448,7 @@ type SealModelRequest struct {
 
 func (x *SealModelRequest) Reset() {
 	*x = SealModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6262,7 +6460,7 @@ func (x *SealModelRequest) String() string {
 func (*SealModelRequest) ProtoMessage() {}
 
 func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6275,7 +6473,7 @@ func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelRequest.ProtoReflect.Descriptor instead.
 func (*SealModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SealModelRequest) GetNamespace() string {
@@ -6314,7 +6512,7 @@ type SealModelResponse struct {
 
 func (x *SealModelResponse) Reset() {
 	*x = SealModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6326,7 +6524,7 @@ func (x *SealModelResponse) String() string {
 func (*SealModelResponse) ProtoMessage() {}
 
 func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6339,7 +6537,7 @@ func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelResponse.ProtoReflect.Descriptor instead.
 func (*SealModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SealModelResponse) GetModel() *ModelInfo {
@@ -6380,7 +6578,7 @@ type LearnModelRequest struct {
 
 func (x *LearnModelRequest) Reset() {
 	*x = LearnModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6392,7 +6590,7 @@ func (x *LearnModelRequest) String() string {
 func (*LearnModelRequest) ProtoMessage() {}
 
 func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6405,7 +6603,7 @@ func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelRequest.ProtoReflect.Descriptor instead.
 func (*LearnModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LearnModelRequest) GetNamespace() string {
@@ -6432,7 +6630,7 @@ type LearnModelResponse struct {
 
 func (x *LearnModelResponse) Reset() {
 	*x = LearnModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6444,7 +6642,7 @@ func (x *LearnModelResponse) String() string {
 func (*LearnModelResponse) ProtoMessage() {}
 
 func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6457,7 +6655,7 @@ func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelResponse.ProtoReflect.Descriptor instead.
 func (*LearnModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LearnModelResponse) GetModel() *ModelInfo {
@@ -6526,7 +6724,7 @@ type ListDeviationsRequest struct {
 
 func (x *ListDeviationsRequest) Reset() {
 	*x = ListDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6538,7 +6736,7 @@ func (x *ListDeviationsRequest) String() string {
 func (*ListDeviationsRequest) ProtoMessage() {}
 
 func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6551,7 +6749,7 @@ func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListDeviationsRequest) GetNamespace() string {
@@ -6731,7 +6929,7 @@ type Settling struct {
 
 func (x *Settling) Reset() {
 	*x = Settling{}
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6743,7 +6941,7 @@ func (x *Settling) String() string {
 func (*Settling) ProtoMessage() {}
 
 func (x *Settling) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6756,7 +6954,7 @@ func (x *Settling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settling.ProtoReflect.Descriptor instead.
 func (*Settling) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Settling) GetAwaitThrough() *timestamppb.Timestamp {
@@ -6791,7 +6989,7 @@ type Occurrence struct {
 
 func (x *Occurrence) Reset() {
 	*x = Occurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6803,7 +7001,7 @@ func (x *Occurrence) String() string {
 func (*Occurrence) ProtoMessage() {}
 
 func (x *Occurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6816,7 +7014,7 @@ func (x *Occurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Occurrence.ProtoReflect.Descriptor instead.
 func (*Occurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Occurrence) GetInstance() string {
@@ -6873,7 +7071,7 @@ type Periods struct {
 
 func (x *Periods) Reset() {
 	*x = Periods{}
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6885,7 +7083,7 @@ func (x *Periods) String() string {
 func (*Periods) ProtoMessage() {}
 
 func (x *Periods) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6898,7 +7096,7 @@ func (x *Periods) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Periods.ProtoReflect.Descriptor instead.
 func (*Periods) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Periods) GetStart() *timestamppb.Timestamp {
@@ -6950,7 +7148,7 @@ type Triage struct {
 
 func (x *Triage) Reset() {
 	*x = Triage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6962,7 +7160,7 @@ func (x *Triage) String() string {
 func (*Triage) ProtoMessage() {}
 
 func (x *Triage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6975,7 +7173,7 @@ func (x *Triage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Triage.ProtoReflect.Descriptor instead.
 func (*Triage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Triage) GetState() string {
@@ -7096,7 +7294,7 @@ type Checked struct {
 
 func (x *Checked) Reset() {
 	*x = Checked{}
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7108,7 +7306,7 @@ func (x *Checked) String() string {
 func (*Checked) ProtoMessage() {}
 
 func (x *Checked) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7121,7 +7319,7 @@ func (x *Checked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checked.ProtoReflect.Descriptor instead.
 func (*Checked) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Checked) GetSpec() string {
@@ -7288,7 +7486,7 @@ type BlindSpot struct {
 
 func (x *BlindSpot) Reset() {
 	*x = BlindSpot{}
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7300,7 +7498,7 @@ func (x *BlindSpot) String() string {
 func (*BlindSpot) ProtoMessage() {}
 
 func (x *BlindSpot) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7313,7 +7511,7 @@ func (x *BlindSpot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlindSpot.ProtoReflect.Descriptor instead.
 func (*BlindSpot) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *BlindSpot) GetKind() string {
@@ -7556,7 +7754,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7568,7 +7766,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7581,7 +7779,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Account) GetSpec() string {
@@ -7674,7 +7872,7 @@ type DeviationSummary struct {
 
 func (x *DeviationSummary) Reset() {
 	*x = DeviationSummary{}
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7686,7 +7884,7 @@ func (x *DeviationSummary) String() string {
 func (*DeviationSummary) ProtoMessage() {}
 
 func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7699,7 +7897,7 @@ func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationSummary.ProtoReflect.Descriptor instead.
 func (*DeviationSummary) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DeviationSummary) GetHeadline() string {
@@ -7873,7 +8071,7 @@ type DeviationInfo struct {
 
 func (x *DeviationInfo) Reset() {
 	*x = DeviationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7885,7 +8083,7 @@ func (x *DeviationInfo) String() string {
 func (*DeviationInfo) ProtoMessage() {}
 
 func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7898,7 +8096,7 @@ func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationInfo.ProtoReflect.Descriptor instead.
 func (*DeviationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DeviationInfo) GetSpec() string {
@@ -8243,7 +8441,7 @@ type NearbyLoss struct {
 
 func (x *NearbyLoss) Reset() {
 	*x = NearbyLoss{}
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8255,7 +8453,7 @@ func (x *NearbyLoss) String() string {
 func (*NearbyLoss) ProtoMessage() {}
 
 func (x *NearbyLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8268,7 +8466,7 @@ func (x *NearbyLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NearbyLoss.ProtoReflect.Descriptor instead.
 func (*NearbyLoss) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *NearbyLoss) GetId() string {
@@ -8299,7 +8497,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8311,7 +8509,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8324,7 +8522,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Rejection) GetOwner() string {
@@ -8380,7 +8578,7 @@ type AcceptDeviationsRequest struct {
 
 func (x *AcceptDeviationsRequest) Reset() {
 	*x = AcceptDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8392,7 +8590,7 @@ func (x *AcceptDeviationsRequest) String() string {
 func (*AcceptDeviationsRequest) ProtoMessage() {}
 
 func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8405,7 +8603,7 @@ func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *AcceptDeviationsRequest) GetNamespace() string {
@@ -8485,7 +8683,7 @@ type ModelGrade struct {
 
 func (x *ModelGrade) Reset() {
 	*x = ModelGrade{}
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8497,7 +8695,7 @@ func (x *ModelGrade) String() string {
 func (*ModelGrade) ProtoMessage() {}
 
 func (x *ModelGrade) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8510,7 +8708,7 @@ func (x *ModelGrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelGrade.ProtoReflect.Descriptor instead.
 func (*ModelGrade) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ModelGrade) GetEquivalent() bool {
@@ -8561,7 +8759,7 @@ type AcceptDeviationsResponse struct {
 
 func (x *AcceptDeviationsResponse) Reset() {
 	*x = AcceptDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8573,7 +8771,7 @@ func (x *AcceptDeviationsResponse) String() string {
 func (*AcceptDeviationsResponse) ProtoMessage() {}
 
 func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8586,7 +8784,7 @@ func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *AcceptDeviationsResponse) GetModel() *ModelInfo {
@@ -8670,7 +8868,7 @@ type RejectDeviationsRequest struct {
 
 func (x *RejectDeviationsRequest) Reset() {
 	*x = RejectDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8682,7 +8880,7 @@ func (x *RejectDeviationsRequest) String() string {
 func (*RejectDeviationsRequest) ProtoMessage() {}
 
 func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8695,7 +8893,7 @@ func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RejectDeviationsRequest) GetNamespace() string {
@@ -8752,7 +8950,7 @@ type RejectDeviationsResponse struct {
 
 func (x *RejectDeviationsResponse) Reset() {
 	*x = RejectDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8764,7 +8962,7 @@ func (x *RejectDeviationsResponse) String() string {
 func (*RejectDeviationsResponse) ProtoMessage() {}
 
 func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8777,7 +8975,7 @@ func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RejectDeviationsResponse) GetModel() *ModelInfo {
@@ -8819,7 +9017,7 @@ type ListModelHistoryRequest struct {
 
 func (x *ListModelHistoryRequest) Reset() {
 	*x = ListModelHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8831,7 +9029,7 @@ func (x *ListModelHistoryRequest) String() string {
 func (*ListModelHistoryRequest) ProtoMessage() {}
 
 func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8844,7 +9042,7 @@ func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ListModelHistoryRequest) GetNamespace() string {
@@ -8916,7 +9114,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8928,7 +9126,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8941,7 +9139,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -9043,7 +9241,7 @@ type ListModelHistoryResponse struct {
 
 func (x *ListModelHistoryResponse) Reset() {
 	*x = ListModelHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9055,7 +9253,7 @@ func (x *ListModelHistoryResponse) String() string {
 func (*ListModelHistoryResponse) ProtoMessage() {}
 
 func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9068,7 +9266,7 @@ func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ListModelHistoryResponse) GetModel() *ModelInfo {
@@ -9111,7 +9309,7 @@ type AcceptancePage struct {
 
 func (x *AcceptancePage) Reset() {
 	*x = AcceptancePage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9123,7 +9321,7 @@ func (x *AcceptancePage) String() string {
 func (*AcceptancePage) ProtoMessage() {}
 
 func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9136,7 +9334,7 @@ func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptancePage.ProtoReflect.Descriptor instead.
 func (*AcceptancePage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *AcceptancePage) GetAccepted() []*AcceptedTransition {
@@ -9169,7 +9367,7 @@ type AcceptedTransition struct {
 
 func (x *AcceptedTransition) Reset() {
 	*x = AcceptedTransition{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9181,7 +9379,7 @@ func (x *AcceptedTransition) String() string {
 func (*AcceptedTransition) ProtoMessage() {}
 
 func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9194,7 +9392,7 @@ func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptedTransition.ProtoReflect.Descriptor instead.
 func (*AcceptedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *AcceptedTransition) GetTransition() *v1.Transition {
@@ -9250,7 +9448,7 @@ type GetGraphRequest struct {
 
 func (x *GetGraphRequest) Reset() {
 	*x = GetGraphRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9262,7 +9460,7 @@ func (x *GetGraphRequest) String() string {
 func (*GetGraphRequest) ProtoMessage() {}
 
 func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9275,7 +9473,7 @@ func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphRequest.ProtoReflect.Descriptor instead.
 func (*GetGraphRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *GetGraphRequest) GetNamespace() string {
@@ -9339,7 +9537,7 @@ type GraphState struct {
 
 func (x *GraphState) Reset() {
 	*x = GraphState{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9351,7 +9549,7 @@ func (x *GraphState) String() string {
 func (*GraphState) ProtoMessage() {}
 
 func (x *GraphState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9364,7 +9562,7 @@ func (x *GraphState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphState.ProtoReflect.Descriptor instead.
 func (*GraphState) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *GraphState) GetName() string {
@@ -9438,7 +9636,7 @@ type GraphLine struct {
 
 func (x *GraphLine) Reset() {
 	*x = GraphLine{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9450,7 +9648,7 @@ func (x *GraphLine) String() string {
 func (*GraphLine) ProtoMessage() {}
 
 func (x *GraphLine) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9463,7 +9661,7 @@ func (x *GraphLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphLine.ProtoReflect.Descriptor instead.
 func (*GraphLine) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *GraphLine) GetFrom() uint32 {
@@ -9534,7 +9732,7 @@ type GraphAction struct {
 
 func (x *GraphAction) Reset() {
 	*x = GraphAction{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9546,7 +9744,7 @@ func (x *GraphAction) String() string {
 func (*GraphAction) ProtoMessage() {}
 
 func (x *GraphAction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9559,7 +9757,7 @@ func (x *GraphAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphAction.ProtoReflect.Descriptor instead.
 func (*GraphAction) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *GraphAction) GetAction() string {
@@ -9602,7 +9800,7 @@ type GetGraphResponse struct {
 
 func (x *GetGraphResponse) Reset() {
 	*x = GetGraphResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9614,7 +9812,7 @@ func (x *GetGraphResponse) String() string {
 func (*GetGraphResponse) ProtoMessage() {}
 
 func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9627,7 +9825,7 @@ func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetGraphResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *GetGraphResponse) GetSpecVersion() uint64 {
@@ -9728,7 +9926,7 @@ type ListDeviationsResponse struct {
 
 func (x *ListDeviationsResponse) Reset() {
 	*x = ListDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9740,7 +9938,7 @@ func (x *ListDeviationsResponse) String() string {
 func (*ListDeviationsResponse) ProtoMessage() {}
 
 func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9753,7 +9951,7 @@ func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ListDeviationsResponse) GetDeviations() []*DeviationInfo {
@@ -9874,7 +10072,7 @@ type DeviationFacets struct {
 
 func (x *DeviationFacets) Reset() {
 	*x = DeviationFacets{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9886,7 +10084,7 @@ func (x *DeviationFacets) String() string {
 func (*DeviationFacets) ProtoMessage() {}
 
 func (x *DeviationFacets) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9899,7 +10097,7 @@ func (x *DeviationFacets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationFacets.ProtoReflect.Descriptor instead.
 func (*DeviationFacets) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *DeviationFacets) GetStates() map[string]uint32 {
@@ -9934,7 +10132,7 @@ type RuleInfo struct {
 
 func (x *RuleInfo) Reset() {
 	*x = RuleInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9946,7 +10144,7 @@ func (x *RuleInfo) String() string {
 func (*RuleInfo) ProtoMessage() {}
 
 func (x *RuleInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9959,7 +10157,7 @@ func (x *RuleInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleInfo.ProtoReflect.Descriptor instead.
 func (*RuleInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RuleInfo) GetSpec() string {
@@ -10016,7 +10214,7 @@ type RuleOccurrence struct {
 
 func (x *RuleOccurrence) Reset() {
 	*x = RuleOccurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10028,7 +10226,7 @@ func (x *RuleOccurrence) String() string {
 func (*RuleOccurrence) ProtoMessage() {}
 
 func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10041,7 +10239,7 @@ func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleOccurrence.ProtoReflect.Descriptor instead.
 func (*RuleOccurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RuleOccurrence) GetInstance() string {
@@ -10081,7 +10279,7 @@ type DeviationOverflow struct {
 
 func (x *DeviationOverflow) Reset() {
 	*x = DeviationOverflow{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10093,7 +10291,7 @@ func (x *DeviationOverflow) String() string {
 func (*DeviationOverflow) ProtoMessage() {}
 
 func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10106,7 +10304,7 @@ func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
 func (*DeviationOverflow) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *DeviationOverflow) GetSpec() string {
@@ -10161,7 +10359,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10173,7 +10371,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10186,7 +10384,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -10236,7 +10434,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10248,7 +10446,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10261,7 +10459,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -10430,7 +10628,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10442,7 +10640,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10455,7 +10653,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -10564,7 +10762,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10576,7 +10774,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10589,7 +10787,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -10691,7 +10889,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10703,7 +10901,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10716,7 +10914,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -10834,7 +11032,7 @@ type ZoneRisk struct {
 
 func (x *ZoneRisk) Reset() {
 	*x = ZoneRisk{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10846,7 +11044,7 @@ func (x *ZoneRisk) String() string {
 func (*ZoneRisk) ProtoMessage() {}
 
 func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10859,7 +11057,7 @@ func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneRisk.ProtoReflect.Descriptor instead.
 func (*ZoneRisk) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ZoneRisk) GetZone() string {
@@ -10907,7 +11105,7 @@ type ShardAdvice struct {
 
 func (x *ShardAdvice) Reset() {
 	*x = ShardAdvice{}
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10919,7 +11117,7 @@ func (x *ShardAdvice) String() string {
 func (*ShardAdvice) ProtoMessage() {}
 
 func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10932,7 +11130,7 @@ func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardAdvice.ProtoReflect.Descriptor instead.
 func (*ShardAdvice) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ShardAdvice) GetShards() uint32 {
@@ -10971,7 +11169,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10983,7 +11181,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10996,7 +11194,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
 }
 
 type GetVersionResponse struct {
@@ -11021,7 +11219,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11033,7 +11231,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11046,7 +11244,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -11138,7 +11336,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11150,7 +11348,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11163,7 +11361,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -11223,7 +11421,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11235,7 +11433,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11248,7 +11446,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
 }
 
 type GetSettingsResponse struct {
@@ -11262,7 +11460,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11274,7 +11472,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11287,7 +11485,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -11321,7 +11519,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11333,7 +11531,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11346,7 +11544,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -11411,7 +11609,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11423,7 +11621,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11436,7 +11634,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -11480,7 +11678,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11492,7 +11690,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11505,7 +11703,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -11571,7 +11769,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11583,7 +11781,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11596,7 +11794,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -11635,7 +11833,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11647,7 +11845,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11660,7 +11858,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
 }
 
 type GetPlanResponse struct {
@@ -11687,7 +11885,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11699,7 +11897,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11712,7 +11910,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -11782,7 +11980,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11794,7 +11992,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11807,7 +12005,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -11837,7 +12035,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11849,7 +12047,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11862,7 +12060,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -11906,7 +12104,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11918,7 +12116,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11931,7 +12129,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -11966,7 +12164,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11978,7 +12176,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11991,7 +12189,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -12020,7 +12218,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[115]
+	mi := &file_spex_v1_spex_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12032,7 +12230,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[115]
+	mi := &file_spex_v1_spex_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12045,7 +12243,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{115}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -12073,7 +12271,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[116]
+	mi := &file_spex_v1_spex_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12085,7 +12283,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[116]
+	mi := &file_spex_v1_spex_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12098,7 +12296,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{116}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -12123,7 +12321,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[117]
+	mi := &file_spex_v1_spex_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12135,7 +12333,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[117]
+	mi := &file_spex_v1_spex_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12148,7 +12346,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{117}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{119}
 }
 
 type FinishUpgradeResponse struct {
@@ -12162,7 +12360,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[118]
+	mi := &file_spex_v1_spex_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12174,7 +12372,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[118]
+	mi := &file_spex_v1_spex_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12187,7 +12385,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{118}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -12214,7 +12412,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[119]
+	mi := &file_spex_v1_spex_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12226,7 +12424,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[119]
+	mi := &file_spex_v1_spex_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12239,7 +12437,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{119}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -12258,7 +12456,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[120]
+	mi := &file_spex_v1_spex_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12270,7 +12468,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[120]
+	mi := &file_spex_v1_spex_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12283,7 +12481,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{120}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -12308,7 +12506,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[121]
+	mi := &file_spex_v1_spex_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12320,7 +12518,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[121]
+	mi := &file_spex_v1_spex_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12333,7 +12531,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{121}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -12779,10 +12977,26 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\bfailures\x18\x05 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\x12\x1a\n" +
 	"\bexamined\x18\x06 \x01(\x04R\bexamined\x12 \n" +
 	"\vunevaluated\x18\a \x01(\x04R\vunevaluated\x12+\n" +
-	"\x11unevaluated_error\x18\b \x01(\tR\x10unevaluatedError\"M\n" +
+	"\x11unevaluated_error\x18\b \x01(\tR\x10unevaluatedError\"\x7f\n" +
 	"\x19ApplySpecificationRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"\xf4\x06\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x120\n" +
+	"\aoptions\x18\xdc\v \x01(\v2\x15.spex.v1.ApplyOptionsR\aoptions\"\xfc\x01\n" +
+	"\fApplyOptions\x12\x1e\n" +
+	"\n" +
+	"deliberate\x18\x01 \x01(\bR\n" +
+	"deliberate\x12'\n" +
+	"\x0fwithout_rollout\x18\x02 \x01(\bR\x0ewithoutRollout\x12<\n" +
+	"\ffinish_after\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\vfinishAfter\x12\x14\n" +
+	"\x05prune\x18\x04 \x01(\bR\x05prune\x12%\n" +
+	"\x0ekeep_instances\x18\x05 \x01(\bR\rkeepInstances\x12(\n" +
+	"\x10refuse_if_unsafe\x18\x06 \x01(\bR\x0erefuseIfUnsafe\"\x94\x01\n" +
+	"\fInstanceMove\x12\x14\n" +
+	"\x05moved\x18\x01 \x01(\x04R\x05moved\x12\x1c\n" +
+	"\tunchecked\x18\x02 \x01(\x04R\tunchecked\x12\x18\n" +
+	"\aoverdue\x18\x03 \x01(\x04R\aoverdue\x12\x18\n" +
+	"\aexpired\x18\x04 \x01(\x04R\aexpired\x12\x1c\n" +
+	"\tremaining\x18\x05 \x01(\tR\tremaining\"\xb7\a\n" +
 	"\x1aApplySpecificationResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x18\n" +
@@ -12807,7 +13021,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x19acceptances_dropped_count\x18\xe9\x01 \x01(\rR\x17acceptancesDroppedCount\x12\x1b\n" +
 	"\bwarnings\x18\xf4\x03 \x03(\tR\bwarnings\x12\x19\n" +
 	"\achanges\x18\xf5\x03 \x03(\tR\achanges\x12\"\n" +
-	"\frollout_open\x18\xf9\x03 \x01(\bR\vrolloutOpen\"e\n" +
+	"\frollout_open\x18\xf9\x03 \x01(\bR\vrolloutOpen\x12*\n" +
+	"\x04move\x18\xdc\v \x01(\v2\x15.spex.v1.InstanceMoveR\x04move\x12\x15\n" +
+	"\x05notes\x18\xdd\v \x03(\tR\x05notes\"e\n" +
 	"\x17GetSpecificationRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -13628,7 +13844,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 135)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 137)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -13678,177 +13894,179 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*DeleteMatchingRequest)(nil),        // 45: spex.v1.DeleteMatchingRequest
 	(*DeleteMatchingResponse)(nil),       // 46: spex.v1.DeleteMatchingResponse
 	(*ApplySpecificationRequest)(nil),    // 47: spex.v1.ApplySpecificationRequest
-	(*ApplySpecificationResponse)(nil),   // 48: spex.v1.ApplySpecificationResponse
-	(*GetSpecificationRequest)(nil),      // 49: spex.v1.GetSpecificationRequest
-	(*GetSpecificationResponse)(nil),     // 50: spex.v1.GetSpecificationResponse
-	(*ListSpecificationsRequest)(nil),    // 51: spex.v1.ListSpecificationsRequest
-	(*SpecificationInfo)(nil),            // 52: spex.v1.SpecificationInfo
-	(*ListSpecificationsResponse)(nil),   // 53: spex.v1.ListSpecificationsResponse
-	(*DeleteSpecificationRequest)(nil),   // 54: spex.v1.DeleteSpecificationRequest
-	(*DeleteSpecificationResponse)(nil),  // 55: spex.v1.DeleteSpecificationResponse
-	(*ListModelsRequest)(nil),            // 56: spex.v1.ListModelsRequest
-	(*ModelInfo)(nil),                    // 57: spex.v1.ModelInfo
-	(*ListModelsResponse)(nil),           // 58: spex.v1.ListModelsResponse
-	(*GetModelRequest)(nil),              // 59: spex.v1.GetModelRequest
-	(*GetModelResponse)(nil),             // 60: spex.v1.GetModelResponse
-	(*Activity)(nil),                     // 61: spex.v1.Activity
-	(*Frequency)(nil),                    // 62: spex.v1.Frequency
-	(*Coverage)(nil),                     // 63: spex.v1.Coverage
-	(*ImportModelRequest)(nil),           // 64: spex.v1.ImportModelRequest
-	(*Forbidden)(nil),                    // 65: spex.v1.Forbidden
-	(*ImportModelResponse)(nil),          // 66: spex.v1.ImportModelResponse
-	(*SealModelRequest)(nil),             // 67: spex.v1.SealModelRequest
-	(*SealModelResponse)(nil),            // 68: spex.v1.SealModelResponse
-	(*LearnModelRequest)(nil),            // 69: spex.v1.LearnModelRequest
-	(*LearnModelResponse)(nil),           // 70: spex.v1.LearnModelResponse
-	(*ListDeviationsRequest)(nil),        // 71: spex.v1.ListDeviationsRequest
-	(*Settling)(nil),                     // 72: spex.v1.Settling
-	(*Occurrence)(nil),                   // 73: spex.v1.Occurrence
-	(*Periods)(nil),                      // 74: spex.v1.Periods
-	(*Triage)(nil),                       // 75: spex.v1.Triage
-	(*Checked)(nil),                      // 76: spex.v1.Checked
-	(*BlindSpot)(nil),                    // 77: spex.v1.BlindSpot
-	(*Account)(nil),                      // 78: spex.v1.Account
-	(*DeviationSummary)(nil),             // 79: spex.v1.DeviationSummary
-	(*DeviationInfo)(nil),                // 80: spex.v1.DeviationInfo
-	(*NearbyLoss)(nil),                   // 81: spex.v1.NearbyLoss
-	(*Rejection)(nil),                    // 82: spex.v1.Rejection
-	(*AcceptDeviationsRequest)(nil),      // 83: spex.v1.AcceptDeviationsRequest
-	(*ModelGrade)(nil),                   // 84: spex.v1.ModelGrade
-	(*AcceptDeviationsResponse)(nil),     // 85: spex.v1.AcceptDeviationsResponse
-	(*RejectDeviationsRequest)(nil),      // 86: spex.v1.RejectDeviationsRequest
-	(*RejectDeviationsResponse)(nil),     // 87: spex.v1.RejectDeviationsResponse
-	(*ListModelHistoryRequest)(nil),      // 88: spex.v1.ListModelHistoryRequest
-	(*ModelEvent)(nil),                   // 89: spex.v1.ModelEvent
-	(*ListModelHistoryResponse)(nil),     // 90: spex.v1.ListModelHistoryResponse
-	(*AcceptancePage)(nil),               // 91: spex.v1.AcceptancePage
-	(*AcceptedTransition)(nil),           // 92: spex.v1.AcceptedTransition
-	(*GetGraphRequest)(nil),              // 93: spex.v1.GetGraphRequest
-	(*GraphState)(nil),                   // 94: spex.v1.GraphState
-	(*GraphLine)(nil),                    // 95: spex.v1.GraphLine
-	(*GraphAction)(nil),                  // 96: spex.v1.GraphAction
-	(*GetGraphResponse)(nil),             // 97: spex.v1.GetGraphResponse
-	(*ListDeviationsResponse)(nil),       // 98: spex.v1.ListDeviationsResponse
-	(*DeviationFacets)(nil),              // 99: spex.v1.DeviationFacets
-	(*RuleInfo)(nil),                     // 100: spex.v1.RuleInfo
-	(*RuleOccurrence)(nil),               // 101: spex.v1.RuleOccurrence
-	(*DeviationOverflow)(nil),            // 102: spex.v1.DeviationOverflow
-	(*GetStatusRequest)(nil),             // 103: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 104: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 105: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 106: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 107: spex.v1.GetStatusResponse
-	(*ZoneRisk)(nil),                     // 108: spex.v1.ZoneRisk
-	(*ShardAdvice)(nil),                  // 109: spex.v1.ShardAdvice
-	(*GetVersionRequest)(nil),            // 110: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 111: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 112: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 113: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 114: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 115: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 116: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 117: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 118: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 119: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 120: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 121: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 122: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 123: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 124: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 125: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 126: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 127: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 128: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 129: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 130: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 131: spex.v1.NotificationTest
-	nil,                                  // 132: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 133: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 134: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 135: spex.v1.TransitionRequest.MetaEntry
-	nil,                                  // 136: spex.v1.HeldStep.DataEntry
-	nil,                                  // 137: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 138: spex.v1.Instance.MetaEntry
-	nil,                                  // 139: spex.v1.Step.DataEntry
-	nil,                                  // 140: spex.v1.Checked.OverdueEntry
-	nil,                                  // 141: spex.v1.Account.IgnoredReasonsEntry
-	nil,                                  // 142: spex.v1.Account.UncheckedReasonsEntry
-	nil,                                  // 143: spex.v1.Account.CameAgainEntry
-	nil,                                  // 144: spex.v1.DeviationFacets.StatesEntry
-	(*timestamppb.Timestamp)(nil),        // 145: google.protobuf.Timestamp
-	(*v1.Sender)(nil),                    // 146: spex.types.v1.Sender
-	(*v1.Position)(nil),                  // 147: spex.types.v1.Position
-	(*v1.Reading)(nil),                   // 148: spex.types.v1.Reading
-	(*v1.Past)(nil),                      // 149: spex.types.v1.Past
-	(*v1.Once)(nil),                      // 150: spex.types.v1.Once
-	(*v1.Transaction)(nil),               // 151: spex.types.v1.Transaction
-	(v1.LossReason)(0),                   // 152: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 153: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 154: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 155: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 156: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 157: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 158: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 159: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 160: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 161: spex.types.v1.ErrorDetail
-	(*v1.PossibleDeviation)(nil),         // 162: spex.types.v1.PossibleDeviation
-	(*v1.LostCommit)(nil),                // 163: spex.types.v1.LostCommit
-	(*v1.Revision)(nil),                  // 164: spex.types.v1.Revision
-	(v1.ModelMode)(0),                    // 165: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 166: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 167: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 168: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 169: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 170: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 171: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 172: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 173: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 174: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 175: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 176: spex.types.v1.Notifications
+	(*ApplyOptions)(nil),                 // 48: spex.v1.ApplyOptions
+	(*InstanceMove)(nil),                 // 49: spex.v1.InstanceMove
+	(*ApplySpecificationResponse)(nil),   // 50: spex.v1.ApplySpecificationResponse
+	(*GetSpecificationRequest)(nil),      // 51: spex.v1.GetSpecificationRequest
+	(*GetSpecificationResponse)(nil),     // 52: spex.v1.GetSpecificationResponse
+	(*ListSpecificationsRequest)(nil),    // 53: spex.v1.ListSpecificationsRequest
+	(*SpecificationInfo)(nil),            // 54: spex.v1.SpecificationInfo
+	(*ListSpecificationsResponse)(nil),   // 55: spex.v1.ListSpecificationsResponse
+	(*DeleteSpecificationRequest)(nil),   // 56: spex.v1.DeleteSpecificationRequest
+	(*DeleteSpecificationResponse)(nil),  // 57: spex.v1.DeleteSpecificationResponse
+	(*ListModelsRequest)(nil),            // 58: spex.v1.ListModelsRequest
+	(*ModelInfo)(nil),                    // 59: spex.v1.ModelInfo
+	(*ListModelsResponse)(nil),           // 60: spex.v1.ListModelsResponse
+	(*GetModelRequest)(nil),              // 61: spex.v1.GetModelRequest
+	(*GetModelResponse)(nil),             // 62: spex.v1.GetModelResponse
+	(*Activity)(nil),                     // 63: spex.v1.Activity
+	(*Frequency)(nil),                    // 64: spex.v1.Frequency
+	(*Coverage)(nil),                     // 65: spex.v1.Coverage
+	(*ImportModelRequest)(nil),           // 66: spex.v1.ImportModelRequest
+	(*Forbidden)(nil),                    // 67: spex.v1.Forbidden
+	(*ImportModelResponse)(nil),          // 68: spex.v1.ImportModelResponse
+	(*SealModelRequest)(nil),             // 69: spex.v1.SealModelRequest
+	(*SealModelResponse)(nil),            // 70: spex.v1.SealModelResponse
+	(*LearnModelRequest)(nil),            // 71: spex.v1.LearnModelRequest
+	(*LearnModelResponse)(nil),           // 72: spex.v1.LearnModelResponse
+	(*ListDeviationsRequest)(nil),        // 73: spex.v1.ListDeviationsRequest
+	(*Settling)(nil),                     // 74: spex.v1.Settling
+	(*Occurrence)(nil),                   // 75: spex.v1.Occurrence
+	(*Periods)(nil),                      // 76: spex.v1.Periods
+	(*Triage)(nil),                       // 77: spex.v1.Triage
+	(*Checked)(nil),                      // 78: spex.v1.Checked
+	(*BlindSpot)(nil),                    // 79: spex.v1.BlindSpot
+	(*Account)(nil),                      // 80: spex.v1.Account
+	(*DeviationSummary)(nil),             // 81: spex.v1.DeviationSummary
+	(*DeviationInfo)(nil),                // 82: spex.v1.DeviationInfo
+	(*NearbyLoss)(nil),                   // 83: spex.v1.NearbyLoss
+	(*Rejection)(nil),                    // 84: spex.v1.Rejection
+	(*AcceptDeviationsRequest)(nil),      // 85: spex.v1.AcceptDeviationsRequest
+	(*ModelGrade)(nil),                   // 86: spex.v1.ModelGrade
+	(*AcceptDeviationsResponse)(nil),     // 87: spex.v1.AcceptDeviationsResponse
+	(*RejectDeviationsRequest)(nil),      // 88: spex.v1.RejectDeviationsRequest
+	(*RejectDeviationsResponse)(nil),     // 89: spex.v1.RejectDeviationsResponse
+	(*ListModelHistoryRequest)(nil),      // 90: spex.v1.ListModelHistoryRequest
+	(*ModelEvent)(nil),                   // 91: spex.v1.ModelEvent
+	(*ListModelHistoryResponse)(nil),     // 92: spex.v1.ListModelHistoryResponse
+	(*AcceptancePage)(nil),               // 93: spex.v1.AcceptancePage
+	(*AcceptedTransition)(nil),           // 94: spex.v1.AcceptedTransition
+	(*GetGraphRequest)(nil),              // 95: spex.v1.GetGraphRequest
+	(*GraphState)(nil),                   // 96: spex.v1.GraphState
+	(*GraphLine)(nil),                    // 97: spex.v1.GraphLine
+	(*GraphAction)(nil),                  // 98: spex.v1.GraphAction
+	(*GetGraphResponse)(nil),             // 99: spex.v1.GetGraphResponse
+	(*ListDeviationsResponse)(nil),       // 100: spex.v1.ListDeviationsResponse
+	(*DeviationFacets)(nil),              // 101: spex.v1.DeviationFacets
+	(*RuleInfo)(nil),                     // 102: spex.v1.RuleInfo
+	(*RuleOccurrence)(nil),               // 103: spex.v1.RuleOccurrence
+	(*DeviationOverflow)(nil),            // 104: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 105: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 106: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 107: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 108: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 109: spex.v1.GetStatusResponse
+	(*ZoneRisk)(nil),                     // 110: spex.v1.ZoneRisk
+	(*ShardAdvice)(nil),                  // 111: spex.v1.ShardAdvice
+	(*GetVersionRequest)(nil),            // 112: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 113: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 114: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 115: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 116: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 117: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 118: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 119: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 120: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 121: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 122: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 123: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 124: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 125: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 126: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 127: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 128: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 129: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 130: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 131: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 132: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 133: spex.v1.NotificationTest
+	nil,                                  // 134: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 135: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 136: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 137: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 138: spex.v1.HeldStep.DataEntry
+	nil,                                  // 139: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 140: spex.v1.Instance.MetaEntry
+	nil,                                  // 141: spex.v1.Step.DataEntry
+	nil,                                  // 142: spex.v1.Checked.OverdueEntry
+	nil,                                  // 143: spex.v1.Account.IgnoredReasonsEntry
+	nil,                                  // 144: spex.v1.Account.UncheckedReasonsEntry
+	nil,                                  // 145: spex.v1.Account.CameAgainEntry
+	nil,                                  // 146: spex.v1.DeviationFacets.StatesEntry
+	(*timestamppb.Timestamp)(nil),        // 147: google.protobuf.Timestamp
+	(*v1.Sender)(nil),                    // 148: spex.types.v1.Sender
+	(*v1.Position)(nil),                  // 149: spex.types.v1.Position
+	(*v1.Reading)(nil),                   // 150: spex.types.v1.Reading
+	(*v1.Past)(nil),                      // 151: spex.types.v1.Past
+	(*v1.Once)(nil),                      // 152: spex.types.v1.Once
+	(*v1.Transaction)(nil),               // 153: spex.types.v1.Transaction
+	(v1.LossReason)(0),                   // 154: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 155: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 156: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 157: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 158: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 159: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 160: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 161: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 162: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 163: spex.types.v1.ErrorDetail
+	(*v1.PossibleDeviation)(nil),         // 164: spex.types.v1.PossibleDeviation
+	(*v1.LostCommit)(nil),                // 165: spex.types.v1.LostCommit
+	(*v1.Revision)(nil),                  // 166: spex.types.v1.Revision
+	(*durationpb.Duration)(nil),          // 167: google.protobuf.Duration
+	(v1.ModelMode)(0),                    // 168: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 169: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 170: spex.types.v1.Transition
+	(*v1.JointJudgement)(nil),            // 171: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 172: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 173: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 174: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 175: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 176: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 177: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 178: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	132, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	145, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	146, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
-	133, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	145, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	134, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	145, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	147, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	135, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	148, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
-	149, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
-	150, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
-	146, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
-	151, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
-	145, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	145, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	145, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	136, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	146, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
-	145, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	145, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	145, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	152, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	153, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	154, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	155, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	137, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	134, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	147, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	148, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
+	135, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	147, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	136, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	147, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	149, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	137, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	150, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
+	151, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
+	152, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
+	148, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
+	153, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
+	147, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	147, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	147, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	138, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	148, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
+	147, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	147, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	147, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	154, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	155, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	156, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	157, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	139, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
 	35,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
 	14,  // 28: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	156, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	157, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	158, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	159, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	160, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	158, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	159, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	160, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	161, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	162, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
 	13,  // 34: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
 	18,  // 35: spex.v1.TransitionBatchRequest.dropped:type_name -> spex.v1.DroppedSteps
 	19,  // 36: spex.v1.DroppedSteps.steps:type_name -> spex.v1.MissingStep
-	145, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
+	147, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
 	16,  // 38: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	161, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	163, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
 	20,  // 40: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
 	23,  // 41: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
 	13,  // 42: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
@@ -13859,42 +14077,42 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	27,  // 47: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
 	28,  // 48: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
 	16,  // 49: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	161, // 50: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	163, // 50: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
 	21,  // 51: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
 	44,  // 52: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
 	25,  // 53: spex.v1.Answer.flush:type_name -> spex.v1.FlushStepsResponse
 	29,  // 54: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
 	0,   // 55: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	138, // 56: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	145, // 57: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	145, // 58: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	145, // 59: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	155, // 60: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	145, // 61: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	145, // 62: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	140, // 56: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	147, // 57: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	147, // 58: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	147, // 59: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	157, // 60: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	147, // 61: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	147, // 62: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
 	34,  // 63: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	147, // 64: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	145, // 65: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	149, // 64: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	147, // 65: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
 	19,  // 66: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
-	162, // 67: spex.v1.Instance.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
+	164, // 67: spex.v1.Instance.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
 	32,  // 68: spex.v1.Instance.not_checked:type_name -> spex.v1.NotChecked
-	163, // 69: spex.v1.Instance.lost_commits:type_name -> spex.types.v1.LostCommit
+	165, // 69: spex.v1.Instance.lost_commits:type_name -> spex.types.v1.LostCommit
 	33,  // 70: spex.v1.NotChecked.reasons:type_name -> spex.v1.Doubt
-	145, // 71: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	145, // 72: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	145, // 73: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	153, // 74: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	154, // 75: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	155, // 76: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	156, // 77: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	139, // 78: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	157, // 79: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	159, // 80: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	164, // 81: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
-	146, // 82: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
-	151, // 83: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
+	147, // 71: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	147, // 72: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	147, // 73: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	155, // 74: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	156, // 75: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	157, // 76: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	158, // 77: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	141, // 78: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	159, // 79: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	161, // 80: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	166, // 81: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	148, // 82: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
+	153, // 83: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
 	36,  // 84: spex.v1.Step.fold:type_name -> spex.v1.Fold
-	162, // 85: spex.v1.Step.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
+	164, // 85: spex.v1.Step.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
 	31,  // 86: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
 	10,  // 87: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
 	14,  // 88: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
@@ -13907,247 +14125,250 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	15,  // 95: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
 	0,   // 96: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
 	1,   // 97: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	161, // 98: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	163, // 98: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
 	31,  // 99: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
 	41,  // 100: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
 	10,  // 101: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	145, // 102: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	147, // 102: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
 	41,  // 103: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	165, // 104: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	166, // 105: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	167, // 106: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	167, // 107: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	167, // 108: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	167, // 109: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 110: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	145, // 111: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	57,  // 112: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	166, // 113: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
-	52,  // 114: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	165, // 115: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	57,  // 116: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	41,  // 117: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	57,  // 118: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	167, // 119: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	61,  // 120: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	63,  // 121: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	41,  // 122: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	145, // 123: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	145, // 124: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	62,  // 125: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	62,  // 126: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	145, // 127: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	167, // 128: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	167, // 129: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 130: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	65,  // 131: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 132: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	57,  // 133: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	167, // 134: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	65,  // 135: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	57,  // 136: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	167, // 137: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	57,  // 138: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 139: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	167, // 140: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 141: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	145, // 142: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	145, // 143: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	74,  // 144: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	72,  // 145: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
-	145, // 146: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
-	145, // 147: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	145, // 148: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	145, // 149: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	168, // 150: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	145, // 151: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	145, // 152: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	145, // 153: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
-	145, // 154: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	140, // 155: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	145, // 156: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
-	145, // 157: spex.v1.Checked.held_since:type_name -> google.protobuf.Timestamp
-	73,  // 158: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	145, // 159: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	75,  // 160: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
-	73,  // 161: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	145, // 162: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	162, // 163: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
-	145, // 164: spex.v1.BlindSpot.first_time:type_name -> google.protobuf.Timestamp
-	141, // 165: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	142, // 166: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	143, // 167: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	167, // 168: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	153, // 169: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	145, // 170: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	145, // 171: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	169, // 172: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	82,  // 173: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	155, // 174: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	73,  // 175: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	61,  // 176: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	145, // 177: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	145, // 178: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	170, // 179: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	145, // 180: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	75,  // 181: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	152, // 182: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	145, // 183: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	145, // 184: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	81,  // 185: spex.v1.DeviationInfo.nearby_losses:type_name -> spex.v1.NearbyLoss
-	145, // 186: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	167, // 187: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	145, // 188: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	57,  // 189: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	84,  // 190: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	84,  // 191: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	167, // 192: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	57,  // 193: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	167, // 194: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	171, // 195: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	145, // 196: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	145, // 197: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	145, // 198: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	167, // 199: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	57,  // 200: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	89,  // 201: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	91,  // 202: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	92,  // 203: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	167, // 204: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	145, // 205: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	145, // 206: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 207: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	167, // 208: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 209: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	96,  // 210: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	94,  // 211: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	95,  // 212: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	80,  // 213: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	41,  // 214: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	102, // 215: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	100, // 216: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	80,  // 217: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	79,  // 218: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	76,  // 219: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	77,  // 220: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	74,  // 221: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	77,  // 222: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	78,  // 223: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	99,  // 224: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
-	144, // 225: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
-	172, // 226: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	173, // 227: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	101, // 228: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	145, // 229: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	157, // 230: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	145, // 231: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	168, // 232: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	174, // 233: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	175, // 234: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 235: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	176, // 236: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	105, // 237: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	104, // 238: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	106, // 239: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	106, // 240: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	145, // 241: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	108, // 242: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	109, // 243: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	145, // 244: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	168, // 245: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	168, // 246: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
-	112, // 247: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	112, // 248: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	168, // 249: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	168, // 250: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
-	112, // 251: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 252: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	168, // 253: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	117, // 254: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	117, // 255: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	117, // 256: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	118, // 257: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	109, // 258: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 259: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	168, // 260: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	131, // 261: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 262: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 263: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 264: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 265: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	30,  // 266: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	38,  // 267: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	40,  // 268: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	43,  // 269: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 270: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	45,  // 271: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	22,  // 272: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	24,  // 273: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
-	47,  // 274: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	49,  // 275: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	51,  // 276: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	54,  // 277: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	56,  // 278: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	59,  // 279: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	64,  // 280: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	67,  // 281: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	69,  // 282: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	71,  // 283: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	83,  // 284: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	86,  // 285: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	88,  // 286: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	93,  // 287: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	103, // 288: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	110, // 289: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	113, // 290: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	115, // 291: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	119, // 292: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	121, // 293: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	123, // 294: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	125, // 295: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	127, // 296: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	129, // 297: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 298: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 299: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	21,  // 300: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	20,  // 301: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	37,  // 302: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	39,  // 303: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	42,  // 304: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	44,  // 305: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 306: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	46,  // 307: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	26,  // 308: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	25,  // 309: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
-	48,  // 310: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	50,  // 311: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	53,  // 312: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	55,  // 313: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	58,  // 314: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	60,  // 315: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	66,  // 316: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	68,  // 317: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	70,  // 318: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	98,  // 319: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	85,  // 320: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	87,  // 321: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	90,  // 322: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	97,  // 323: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	107, // 324: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	111, // 325: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	114, // 326: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	116, // 327: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	120, // 328: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	122, // 329: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	124, // 330: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	126, // 331: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	128, // 332: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	130, // 333: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	298, // [298:334] is the sub-list for method output_type
-	262, // [262:298] is the sub-list for method input_type
-	262, // [262:262] is the sub-list for extension type_name
-	262, // [262:262] is the sub-list for extension extendee
-	0,   // [0:262] is the sub-list for field type_name
+	48,  // 104: spex.v1.ApplySpecificationRequest.options:type_name -> spex.v1.ApplyOptions
+	167, // 105: spex.v1.ApplyOptions.finish_after:type_name -> google.protobuf.Duration
+	168, // 106: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	169, // 107: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	170, // 108: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	170, // 109: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	170, // 110: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	170, // 111: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	49,  // 112: spex.v1.ApplySpecificationResponse.move:type_name -> spex.v1.InstanceMove
+	2,   // 113: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	147, // 114: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	59,  // 115: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	169, // 116: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	54,  // 117: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	168, // 118: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	59,  // 119: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	41,  // 120: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	59,  // 121: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	170, // 122: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	63,  // 123: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	65,  // 124: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	41,  // 125: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	147, // 126: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	147, // 127: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	64,  // 128: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	64,  // 129: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	147, // 130: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	170, // 131: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	170, // 132: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 133: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	67,  // 134: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 135: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	59,  // 136: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	170, // 137: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	67,  // 138: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	59,  // 139: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	170, // 140: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	59,  // 141: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 142: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	170, // 143: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 144: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	147, // 145: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	147, // 146: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	76,  // 147: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	74,  // 148: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
+	147, // 149: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	147, // 150: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	147, // 151: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	147, // 152: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	167, // 153: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	147, // 154: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	147, // 155: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	147, // 156: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
+	147, // 157: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	142, // 158: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	147, // 159: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	147, // 160: spex.v1.Checked.held_since:type_name -> google.protobuf.Timestamp
+	75,  // 161: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	147, // 162: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	77,  // 163: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
+	75,  // 164: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
+	147, // 165: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	164, // 166: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
+	147, // 167: spex.v1.BlindSpot.first_time:type_name -> google.protobuf.Timestamp
+	143, // 168: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	144, // 169: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	145, // 170: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	170, // 171: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	155, // 172: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	147, // 173: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	147, // 174: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	171, // 175: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	84,  // 176: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	157, // 177: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	75,  // 178: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	63,  // 179: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	147, // 180: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	147, // 181: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	172, // 182: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	147, // 183: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	77,  // 184: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	154, // 185: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	147, // 186: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	147, // 187: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	83,  // 188: spex.v1.DeviationInfo.nearby_losses:type_name -> spex.v1.NearbyLoss
+	147, // 189: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	170, // 190: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	147, // 191: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	59,  // 192: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	86,  // 193: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	86,  // 194: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	170, // 195: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	59,  // 196: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	170, // 197: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	173, // 198: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	147, // 199: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	147, // 200: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	147, // 201: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	170, // 202: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	59,  // 203: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	91,  // 204: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	93,  // 205: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	94,  // 206: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	170, // 207: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	147, // 208: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	147, // 209: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 210: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	170, // 211: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 212: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	98,  // 213: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	96,  // 214: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	97,  // 215: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	82,  // 216: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	41,  // 217: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	104, // 218: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	102, // 219: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	82,  // 220: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	81,  // 221: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	78,  // 222: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	79,  // 223: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	76,  // 224: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	79,  // 225: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	80,  // 226: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	101, // 227: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
+	146, // 228: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
+	174, // 229: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	175, // 230: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	103, // 231: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	147, // 232: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	159, // 233: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	147, // 234: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	167, // 235: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	176, // 236: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	177, // 237: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 238: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	178, // 239: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	107, // 240: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	106, // 241: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	108, // 242: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	108, // 243: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	147, // 244: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	110, // 245: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	111, // 246: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	147, // 247: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	167, // 248: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	167, // 249: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
+	114, // 250: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	114, // 251: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	167, // 252: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	167, // 253: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
+	114, // 254: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 255: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	167, // 256: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	119, // 257: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	119, // 258: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	119, // 259: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	120, // 260: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	111, // 261: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 262: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	167, // 263: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	133, // 264: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 265: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 266: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 267: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 268: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	30,  // 269: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	38,  // 270: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	40,  // 271: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	43,  // 272: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 273: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	45,  // 274: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 275: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	24,  // 276: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
+	47,  // 277: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	51,  // 278: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	53,  // 279: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	56,  // 280: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	58,  // 281: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	61,  // 282: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	66,  // 283: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	69,  // 284: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	71,  // 285: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	73,  // 286: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	85,  // 287: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	88,  // 288: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	90,  // 289: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	95,  // 290: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	105, // 291: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	112, // 292: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	115, // 293: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	117, // 294: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	121, // 295: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	123, // 296: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	125, // 297: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	127, // 298: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	129, // 299: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	131, // 300: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 301: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 302: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 303: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 304: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	37,  // 305: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	39,  // 306: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	42,  // 307: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	44,  // 308: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 309: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	46,  // 310: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	26,  // 311: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	25,  // 312: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
+	50,  // 313: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	52,  // 314: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	55,  // 315: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	57,  // 316: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	60,  // 317: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	62,  // 318: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	68,  // 319: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	70,  // 320: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	72,  // 321: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	100, // 322: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	87,  // 323: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	89,  // 324: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	92,  // 325: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	99,  // 326: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	109, // 327: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	113, // 328: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	116, // 329: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	118, // 330: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	122, // 331: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	124, // 332: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	126, // 333: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	128, // 334: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	130, // 335: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	132, // 336: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	301, // [301:337] is the sub-list for method output_type
+	265, // [265:301] is the sub-list for method input_type
+	265, // [265:265] is the sub-list for extension type_name
+	265, // [265:265] is the sub-list for extension extendee
+	0,   // [0:265] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -14175,19 +14396,19 @@ func file_spex_v1_spex_proto_init() {
 		(*Answer_Delete)(nil),
 		(*Answer_Flush)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[47].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[66].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[75].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[96].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[105].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[113].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[49].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[68].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[77].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[98].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[107].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[115].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   135,
+			NumMessages:   137,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -663,7 +663,8 @@ const (
 //
 // SpecificationService manages specifications.
 type SpecificationServiceClient interface {
-	// ApplySpecification stores a specification, or a new version of it if it differs.
+	// ApplySpecification stores a specification, or a new version of it if it differs. Running instances move to that version. If old
+	// code may take a step that the new version removes, a rollout opens.
 	// The data of all messages, joined, is one encoded spex.types.v1.Specification.
 	// Cut it anywhere, into pieces of about 256 KiB. An interrupted upload changes nothing.
 	ApplySpecification(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ApplySpecificationRequest, ApplySpecificationResponse], error)
@@ -739,7 +740,8 @@ func (c *specificationServiceClient) DeleteSpecification(ctx context.Context, in
 //
 // SpecificationService manages specifications.
 type SpecificationServiceServer interface {
-	// ApplySpecification stores a specification, or a new version of it if it differs.
+	// ApplySpecification stores a specification, or a new version of it if it differs. Running instances move to that version. If old
+	// code may take a step that the new version removes, a rollout opens.
 	// The data of all messages, joined, is one encoded spex.types.v1.Specification.
 	// Cut it anywhere, into pieces of about 256 KiB. An interrupted upload changes nothing.
 	ApplySpecification(grpc.ClientStreamingServer[ApplySpecificationRequest, ApplySpecificationResponse]) error

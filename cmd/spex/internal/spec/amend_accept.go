@@ -171,7 +171,7 @@ func (r *falseAlarm) open(ctx context.Context, search falsealarm.Search) error {
 		return err
 	}
 	if applied.ofRollout {
-		return cli.AnswerNo("a rollout of %q is open, so nothing is changed: end it first, or edit the new file and run 'spex spec apply --rollout' again", r.out.Name)
+		return cli.AnswerNo("a rollout of %q is open, so nothing is changed: end it first, or edit the new file and apply it again", r.out.Name)
 	}
 	r.base, r.applied = applied.version, applied.spec
 	if r.out.File == "" {
@@ -226,7 +226,7 @@ func (r *falseAlarm) apply(ctx context.Context) error {
 		}
 		r.out.Written = true
 	}
-	resp, err := r.client.ApplySpecification(ctx, r.next.Proto())
+	resp, err := r.client.ApplyWith(ctx, r.next.Proto(), &spexv1.ApplyOptions{Deliberate: true, KeepInstances: true}) // migrate moves fewer
 	if err != nil {
 		if r.out.Written {
 			if undo := replaceFile(file, r.amended, r.document); undo != nil {

@@ -38,7 +38,7 @@ type handover struct {
 }
 
 // applyWithMapping runs spec apply --mapping. apply applies the specifications.
-func applyWithMapping(ctx context.Context, a *cli.App, c *client.Client, path string, specs []*spec.Specification, apply func() error) error {
+func applyWithMapping(ctx context.Context, a *cli.App, c *client.Client, path string, specs []*spec.Specification, apply func() (unmoved []string, _ error)) error {
 	h := &handover{app: a, client: c, path: path}
 	if err := h.read(); err != nil {
 		return err
@@ -54,13 +54,14 @@ func applyWithMapping(ctx context.Context, a *cli.App, c *client.Client, path st
 	if err := h.awaitQuiet(ctx); err != nil {
 		return errors.Join(err, h.write(before))
 	}
-	if err = apply(); err != nil {
+	unmoved, err := apply()
+	if err != nil {
 		if now, unknown := h.versions(ctx, specs); unknown == nil && slices.Equal(now, versions) {
 			return errors.Join(err, h.write(before))
 		}
 	}
-	for i := 0; i < len(specs) && err == nil; i++ {
-		err = h.migrate(ctx, specs[i].Name)
+	for i := 0; i < len(unmoved) && err == nil; i++ {
+		err = h.migrate(ctx, unmoved[i])
 	}
 	if err == nil {
 		err = h.resume()
@@ -82,7 +83,7 @@ func (h *handover) read() error {
 		return err
 	}
 	if !h.parsed.Source.Abilities().ReadsAllRows {
-		return cli.Usagef("--mapping is for PostgreSQL: stop 'spex ingest', apply and migrate without --mapping, and start it again")
+		return cli.Usagef("--mapping is for PostgreSQL: stop 'spex ingest', apply without --mapping, and start it again")
 	}
 	h.file, err = amend.NewMapping(text)
 	return err

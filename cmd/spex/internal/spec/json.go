@@ -85,9 +85,15 @@ type specAppliedJSON struct {
 	Warnings []string `json:"warnings,omitempty"` // the warnings of `spec lint`, human-readable; absent without any
 	Changes  []string `json:"changes,omitempty"`  // the rules, fields, timeouts and lines with `in` that differ from the previous version, human-readable; absent without any
 
-	OtherRetention uint64 `json:"other_retention,omitempty"` // the instances of versions that prune in another way, until `spec migrate`; absent without any
-	CouldAccuse    uint64 `json:"could_accuse,omitempty"`    // the running instances of other versions that could be accused of what this change allows; absent without any
-	RolloutOpen    bool   `json:"rollout_open,omitempty"`    // the file belongs to an open rollout, whose version stays; absent otherwise
+	RolloutOpen bool     `json:"rollout_open,omitempty"` // a rollout is open: the version allows both ways; absent otherwise
+	Notes       []string `json:"notes,omitempty"`        // how the rollout ends, and what was left undone, human-readable; absent without any
+
+	Moved          uint64 `json:"moved,omitempty"`           // the instances that moved to the version; absent without any
+	Unchecked      uint64 `json:"unchecked,omitempty"`       // the moved instances with a rule that could not be rebuilt; absent without any
+	Overdue        uint64 `json:"overdue,omitempty"`         // the moved instances that are past a new deadline; absent without any
+	Expired        uint64 `json:"expired,omitempty"`         // the moved instances that are pruned now; absent without any
+	OtherRetention uint64 `json:"other_retention,omitempty"` // the instances that keep a version which prunes in another way; absent without any
+	CouldAccuse    uint64 `json:"could_accuse,omitempty"`    // the running instances that keep a version which could accuse them of what this one allows; absent without any
 }
 
 // specJSON is a specification, as in spec get.

@@ -45,7 +45,8 @@ func newSpecMigrateCommand(a *cli.App) *cobra.Command {
 		Use:   "migrate NAME",
 		Short: "Move instances to the newest version of their specification",
 		Long: `Move the running instances of a specification to its newest version, if that has their
-state. Programs may send steps meanwhile, and the command may be repeated.
+state. Programs may send steps meanwhile, and the command may be repeated. 'spex spec apply'
+does this by itself, except for a learned model and where it could accuse or prune instances.
 
 Finished instances move if the newest version has another prune_timeout or other
 prunable_states. The timeout counts from when their last step was stored, so they may be
@@ -71,8 +72,7 @@ An instance stays with its version for one of these reasons:
 The exit status is 1 if a running instance had to stay, or a finished one did not get the
 new retention. Instances of a deleted specification of the same name never move, and do
 not count for that: remove them with 'spex instance delete'.`,
-		Example: `  spex spec apply --dry-run order.yaml
-  spex spec apply order.yaml
+		Example: `  spex spec apply --migrate=false order.yaml
   spex spec migrate order
   spex spec migrate order --where 'event_age > duration("2160h")'`,
 		Args: cli.ExactArgs("NAME"),

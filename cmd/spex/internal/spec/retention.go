@@ -3,11 +3,8 @@ package spec
 import (
 	"context"
 	"fmt"
-	"io"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/node/migration"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -45,27 +42,4 @@ func countOfOtherVersions(ctx context.Context, c *client.Client, name string, ve
 		}
 	}
 	return n, err
-}
-
-// noteRetention adds to the result of an application how many instances its retention does not reach.
-func (r *specAppliedJSON) noteRetention(ctx context.Context, a *cli.App, c *client.Client, applied *typesv1.Specification) {
-	if max(r.Version, r.PreviousVersion) <= 1 || r.RolloutOpen {
-		return
-	}
-	count, cancel := context.WithTimeout(ctx, view.SpecLookup) // a shard without a leader must not hold up the command
-	defer cancel()
-	var err error
-	if r.OtherRetention, err = otherRetention(count, c, applied, r.Version); err == nil {
-		return
-	}
-	// Most specifications never had a retention, and their owners need no warning.
-	if previous, _, _ := c.GetSpecification(ctx, r.Name, r.PreviousVersion); migration.Retention(applied)+migration.Retention(previous) != "" {
-		a.Warnf("%s: could not count the instances that keep the retention of an earlier version (%v): 'spex spec migrate %s' gives them this one", r.File, err, view.ShellWord(r.Name))
-	}
-}
-
-func (r *specAppliedJSON) drawRetention(w io.Writer) {
-	if r.OtherRetention > 0 {
-		cli.Printf(w, "  this retention does not reach %s of other versions: run 'spex spec migrate %s'\n", cli.Plural(r.OtherRetention, "instance"), view.ShellWord(r.Name))
-	}
 }

@@ -48,10 +48,12 @@ func newSpecRolloutCommand(a *cli.App) *cobra.Command {
 	const instances = `
 
 Running instances move to that version. An instance keeps both ways if the version lacks
-its state, or would time it out or prune it sooner. All instances keep both ways if the rollout
-has suspended or loosened a rule of that version with totals, for_every, meta or a deadline.
-An instance also stays while it has a held step, or a missing step leaves its state unknown:
-repeat the command later.
+its state, or would time it out or prune it at once. It also stays while it has a held step,
+or a missing step leaves its state unknown. The cluster moves it as soon as it can.
+
+All instances keep both ways until 'spex spec migrate' if the rollout has suspended or loosened
+a rule that could accuse them of the old way: one with for_every, a deadline, new metadata, or
+the totals of a new action.
 
 The command may be interrupted and repeated. It changes nothing while 'spex deviations' has an
 open line about a source that is behind, since that source may still have steps of the other
@@ -65,7 +67,7 @@ code. It first waits until the sources have read up to now.`
 	}
 	return cli.GroupCommand(&cobra.Command{
 		Use:   "rollout COMMAND",
-		Short: "End the rollout that 'spex spec apply --rollout' began",
+		Short: "End the rollout that 'spex spec apply' has opened",
 	},
 		end(spexv1.RolloutAction_ROLLOUT_ACTION_FINISH, &cobra.Command{
 			Use:   "finish NAME",
@@ -80,7 +82,7 @@ stays.` + instances,
 			Short: "Take a rollout back, and allow only the old way",
 			Long: `Make the version from before a rollout the newest again. Run this once the new code has
 stopped. Its steps with event times may arrive later. To take back a finished rollout,
-roll out the old file.` + instances,
+apply the old file.` + instances,
 			Example: "  spex spec rollout abort order",
 		}),
 	)
@@ -118,7 +120,7 @@ func endRollout(ctx context.Context, a *cli.App, c *client.Client, name string, 
 	if err != nil {
 		return err
 	}
-	open := slices.ContainsFunc(list.GetMarkedBlindSpots(), func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.Rollout })
+	open := slices.ContainsFunc(triage.AllBlindSpots(list), func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.Rollout })
 	for _, b := range list.GetBlindSpots() {
 		if open && b.GetKind() == triage.SourceBehind {
 			return cli.AnswerNo("the rollout stays open, since the source %q is behind and may have steps of both ways: let it catch up, or mark %s as known",
@@ -146,9 +148,8 @@ func changeRollout(ctx context.Context, a *cli.App, c *client.Client, req *spexv
 		Name: req.Spec, Version: applied.GetVersion(), Changed: applied.GetChanged(), Open: applied.GetRolloutOpen(),
 		Suspended: append([]string{}, resp.GetSuspended()...),
 	}
-	progress := a.StartProgress(func() string { return "the shards move their instances" })
-	err = r.move(ctx, c, resp.GetWhere())
-	progress.Stop()
+	moved, err := moveAll(ctx, a, c, r.Name, r.Version, resp.GetWhere(), r.Open) // an instance that keeps both ways is not accused
+	r.Moved, r.Unchecked = moved.Moved, moved.Unchecked
 	if err == nil {
 		err = r.countStayed(ctx, c)
 	}
@@ -159,31 +160,34 @@ func changeRollout(ctx context.Context, a *cli.App, c *client.Client, req *spexv
 	return r, err
 }
 
-// move migrates until a pass finds nothing to do: an instance may begin in the old version behind the back of the first pass.
-func (r *rolloutJSON) move(ctx context.Context, c *client.Client, where string) error {
+// moveAll moves the instances that where selects to a version. With thorough, it goes on until a pass finds nothing to do: an instance
+// may be in the middle of a step, or begin in the old version behind the first pass.
+func moveAll(ctx context.Context, a *cli.App, c *client.Client, name string, version uint64, where string, thorough bool) (*spexv1.InstanceMove, error) {
+	sum := &spexv1.InstanceMove{}
 	if where == "" {
-		return nil
+		return sum, nil
 	}
+	defer a.StartProgress(func() string { return "the shards move their instances" }).Stop()
 	for pass := range maxPasses {
-		resp, err := c.MigrateMatching(ctx, r.Name, where)
-		r.Moved += resp.GetMoved()
-		r.Unchecked += resp.GetUnchecked()
+		resp, err := c.MigrateMatching(ctx, name, where)
+		sum.Moved, sum.Unchecked = sum.Moved+resp.GetMoved(), sum.Unchecked+resp.GetUnchecked()
+		sum.Overdue, sum.Expired = sum.Overdue+resp.GetOverdue(), sum.Expired+resp.GetExpired()
 		switch {
 		case err != nil:
-			return err
-		case resp.GetSpecVersion() != r.Version:
-			return cli.AnswerNo("somebody has applied version %d meanwhile", resp.GetSpecVersion())
-		case !r.Open: // an instance that keeps both ways is not accused
-			return nil
+			return sum, err
+		case resp.GetSpecVersion() != version:
+			return sum, cli.AnswerNo("somebody has applied version %d meanwhile", resp.GetSpecVersion())
+		case !thorough:
+			return sum, nil
 		case falsealarm.HasBusy(resp):
 			if err := signal.Sleep(ctx, busyPause); err != nil {
-				return err
+				return sum, err
 			}
 		case pass > 0 && resp.GetMoved() == 0:
-			return nil
+			return sum, nil
 		}
 	}
-	return cli.AnswerNo("some instances have a held step, or still begin in the old version; new code could accuse them")
+	return sum, cli.AnswerNo("some instances have a held step, or still begin in the old version; new code could accuse them")
 }
 
 // countStayed counts the instances that the version does not reach.
@@ -233,30 +237,54 @@ func (r rolloutJSON) draw(w io.Writer, _ cli.Painter) {
 
 const rolloutIsOpen = "a rollout is open, and allows the old and the new way"
 
-// noteExposed adds to the result of a plain application how many running instances it could accuse.
-func (r *specAppliedJSON) noteExposed(ctx context.Context, a *cli.App, c *client.Client, applied *typesv1.Specification) {
-	if !r.Changed || r.PreviousVersion == 0 || r.ModelMode != "sealed" {
-		return
+// awaitMove waits for the instances that the node had no time to move, and counts those that keep another version.
+func (r *specAppliedJSON) awaitMove(ctx context.Context, a *cli.App, c *client.Client, resp *spexv1.ApplySpecificationResponse, options *spexv1.ApplyOptions) error {
+	move := resp.GetMove()
+	if move == nil && r.Changed && r.PreviousVersion != 0 && r.FirstModel == "specification" && !options.KeepInstances {
+		a.Warnf("%s: a node of v0.8.0 moves no instances: see --rollout and 'spex spec migrate'", r.File)
 	}
-	count, cancel := context.WithTimeout(ctx, view.SpecLookup) // a shard without a leader must not hold up the command
-	defer cancel()
-	var err error
-	r.CouldAccuse, err = countOfOtherVersions(count, c, r.Name, r.Version, func(other *typesv1.Specification) func(string) bool {
-		return rollout.Exposed(other, applied)
-	})
+	rest, err := moveAll(ctx, a, c, r.Name, r.Version, move.GetRemaining(), true)
+	r.Moved, r.Unchecked = move.GetMoved()+rest.Moved, move.GetUnchecked()+rest.Unchecked
+	r.Overdue, r.Expired = move.GetOverdue()+rest.Overdue, move.GetExpired()+rest.Expired
 	if err != nil {
-		a.Warnf("%s: could not count the running instances that the change could accuse (%v): see 'spex spec apply --rollout'", r.File, err)
+		a.Notef("The file is applied, but not all instances have moved: run the command again.")
+		return err
 	}
+	if max(r.Version, r.PreviousVersion) <= 1 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, view.SpecLookup) // a shard without a leader must not hold up the command
+	defer cancel()
+	applied, _, err := c.GetSpecification(ctx, r.Name, r.Version)
+	if err == nil && !r.RolloutOpen {
+		r.OtherRetention, err = otherRetention(ctx, c, applied, r.Version)
+	}
+	if err == nil && r.ModelMode == "sealed" {
+		r.CouldAccuse, err = countOfOtherVersions(ctx, c, r.Name, r.Version, func(other *typesv1.Specification) func(string) bool {
+			exposed, table := rollout.Exposed(other, applied), lookup.New(applied)
+			return func(state string) bool { return exposed(state) && (other.GetRollout() == nil || table.HasState(state)) }
+		})
+	}
+	if err != nil && r.Changed {
+		a.Warnf("%s: could not count the instances that keep another version: %v", r.File, err)
+	}
+	return nil
 }
 
-func (r *specAppliedJSON) drawExposed(w io.Writer) {
-	if r.CouldAccuse == 0 {
-		return
+func (r *specAppliedJSON) drawMove(w io.Writer) {
+	note := func(n uint64, format string, args ...any) {
+		if n > 0 {
+			cli.Printf(w, "  "+format+"\n", args...)
+		}
 	}
-	cli.Printf(w, "  the change could accuse %s of other versions once new code handles them\n", cli.Plural(r.CouldAccuse, "running instance"))
-	if r.FirstModel == "specification" {
-		cli.Printf(w, "  to allow both ways during the deployment: spex spec apply --rollout %s\n", view.ShellWord(r.File))
-	} else {
-		cli.Printf(w, "  run 'spex spec migrate %s' before the deployment; --rollout needs 'model: specification'\n", view.ShellWord(r.Name))
+	name := view.ShellWord(r.Name)
+	note(r.Moved, "moved %s", cli.Plural(r.Moved, "instance"))
+	note(r.Unchecked, "%d with unchecked rules: see 'spex deviations'", r.Unchecked)
+	note(r.Overdue, "%d past a new deadline: see 'spex deviations'", r.Overdue)
+	note(r.Expired, "%d past the prune_timeout: pruned now", r.Expired)
+	note(r.OtherRetention, "this retention does not reach %s of other versions: see 'spex spec migrate %s'", cli.Plural(r.OtherRetention, "instance"), name)
+	note(r.CouldAccuse, "new code could accuse %s of other versions: see 'spex spec migrate %s'", cli.Plural(r.CouldAccuse, "running instance"), name)
+	for _, text := range r.Notes {
+		cli.Printf(w, "  %s\n", text)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
@@ -39,7 +40,8 @@ func NewCommand(a *cli.App) *cobra.Command {
 }
 
 func newSpecApplyCommand(a *cli.App) *cobra.Command {
-	var dryRun, rollOut bool
+	var dryRun, rollOut, migrate, yes bool
+	var finishAfter time.Duration
 	var limit uint64
 	var mapping string
 	cmd := &cobra.Command{
@@ -52,15 +54,22 @@ may hold one: the specification is named after the file, and every step is check
 A directory stands for its YAML, JSON and Mermaid files, without subdirectories.
 
 It shows the warnings of 'spex spec lint'. For a new version it shows the transitions, rules
-and timeouts that changed, which acceptances still hold, and how many instances keep another
-prune_timeout or other prunable_states.
+and timeouts that changed, and which acceptances still hold.
 
-Running instances keep their version, so a new step could accuse them; the command says how
-many. --rollout applies a version that allows the old and the new way instead, and moves the
-running instances to it. Deploy once it has succeeded, and then run 'spex spec rollout finish'.
-It may be interrupted and repeated, and takes a specification of up to 4 MiB. While a rollout
-is open, applying its old or its new file changes nothing, and any other file is refused.
-To correct the new file, apply it with --rollout again; it must keep all its transitions.
+Running instances move to the new version, unless the model is learned. If the move would
+prune an instance at once, the command applies nothing without --yes. It may be interrupted
+and repeated.
+
+If old code may still take a step that the file removes, the command opens a rollout, which
+allows the old and the new way. Deploy once it has succeeded, and then run 'spex spec rollout
+finish'. A rollout that is open for a day fails the gate. While it is open, its old file
+changes nothing, and another file corrects the new one. --rollout=false forbids the removed
+steps at once. --rollout opens a rollout for any change, in which old code need not keep new
+rules. It takes a specification of up to 4 MiB.
+
+--finish-after is for deployments that nobody attends. The rollout ends by itself once no
+removed step was taken for that long, and the old file turns it around. Instances that would
+be pruned keep their version, and the file is applied.
 
 --mapping changes the specifications and their PostgreSQL mapping together, as after a second
 'spex attach'. It pauses the 'spex ingest' that reads that file, applies, migrates the instances,
@@ -89,10 +98,8 @@ It cannot tell the result for:
   - any step of a history that takes more than about two seconds to check;
   - a changed deadline that is open at the last step of a replayed event log;
   - with 'model: learned', unclear and pending steps, and whether a step would become allowed
-    after a cut in the history or after the first step that made its run impossible.
-
-Without --rollout or --mapping, instances keep their version until 'spex spec migrate'.`,
-		Example: "  spex spec apply order.yaml\n  spex spec apply --rollout order.yaml",
+    after a cut in the history or after the first step that made its run impossible.`,
+		Example: "  spex spec apply order.yaml\n  spex spec apply --rollout=false order.yaml",
 		Args:    cli.SomeArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("limit") && !dryRun {
@@ -103,6 +110,19 @@ Without --rollout or --mapping, instances keep their version until 'spex spec mi
 			}
 			if mapping != "" && (dryRun || rollOut) {
 				return cli.Usagef("--mapping goes with neither --dry-run nor --rollout")
+			}
+			options := &spexv1.ApplyOptions{
+				Deliberate: true, Prune: yes, KeepInstances: !migrate, RefuseIfUnsafe: finishAfter == 0,
+				WithoutRollout: mapping != "" || cmd.Flags().Changed("rollout") && !rollOut,
+			}
+			if !migrate && (rollOut || mapping != "") {
+				return cli.Usagef("--migrate=false goes with neither --rollout nor --mapping")
+			}
+			if cmd.Flags().Changed("finish-after") {
+				if finishAfter <= 0 || rollOut {
+					return cli.Usagef("--finish-after needs a time such as 1h, and does not go with --rollout")
+				}
+				options.FinishAfter = durationpb.New(finishAfter)
 			}
 			args, err := expandDirectories(args)
 			if err != nil {
@@ -119,27 +139,31 @@ Without --rollout or --mapping, instances keep their version until 'spex spec mi
 				if rollOut {
 					return beginRollouts(cmd.Context(), a, c, args, specs)
 				}
-				apply := func() error { return applySpecs(cmd.Context(), a, c, args, specs, warnings, mapping != "") }
+				apply := func() ([]string, error) { return applySpecs(cmd.Context(), a, c, args, specs, warnings, options) }
 				if mapping != "" {
 					return applyWithMapping(cmd.Context(), a, c, mapping, specs, apply)
 				}
-				return apply()
+				_, err := apply()
+				return err
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "apply nothing, and show which stored steps would be judged differently")
-	cmd.Flags().BoolVar(&rollOut, "rollout", false, "allow the old and the new way for all instances, until 'spex spec rollout finish'")
-	cmd.Flags().StringVar(&mapping, "mapping", "", "also migrate the instances, and have the running 'spex ingest' take this `file`")
+	cmd.Flags().BoolVar(&rollOut, "rollout", false, "open a rollout for any change, or with =false for none (default: if the file removes a step)")
+	cmd.Flags().DurationVar(&finishAfter, "finish-after", 0, "end the rollout once no removed step was taken for this `duration`")
+	cmd.Flags().BoolVar(&migrate, "migrate", true, "move the running instances; with =false they wait for 'spex spec migrate'")
+	cmd.Flags().BoolVar(&yes, "yes", false, "also move the instances that the new version prunes at once")
+	cmd.Flags().StringVar(&mapping, "mapping", "", "also have the running 'spex ingest' take this `file`")
 	cmd.Flags().Uint64Var(&limit, "limit", 10_000, "with --dry-run: examine at most this `number` of instances for each file; 0 means all")
 	return cmd
 }
 
-// applySpecs also says what becomes of the instances that keep their versions, unless the caller migrates them.
-func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []string, specs []*spec.Specification, warnings [][]string, migrates bool) error {
+// applySpecs returns the specifications whose instances the node does not move, such as those with a learned model.
+func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []string, specs []*spec.Specification, warnings [][]string, options *spexv1.ApplyOptions) (unmoved []string, _ error) {
 	out := []specAppliedJSON{}
 	var failure error
 	for i, s := range specs {
-		resp, err := c.ApplySpecification(ctx, s.Proto())
+		resp, err := c.ApplyWith(ctx, s.Proto(), options)
 		if err != nil {
 			failure = fmt.Errorf("%s: %w", files[i], err)
 			break
@@ -158,10 +182,14 @@ func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []strin
 			AcceptancesKept: view.TransitionsToJSON(resp.GetAcceptancesKept()), AcceptancesKeptCount: resp.GetAcceptancesKeptCount(),
 			AcceptancesDropped: view.TransitionsToJSON(resp.GetAcceptancesDropped()), AcceptancesDroppedCount: resp.GetAcceptancesDroppedCount(),
 			Warnings: warnings[i], Changes: resp.GetChanges(), RolloutOpen: resp.GetRolloutOpen(),
+			Notes: resp.GetNotes(),
 		})
-		if !migrates {
-			out[i].noteRetention(ctx, a, c, s.Proto())
-			out[i].noteExposed(ctx, a, c, s.Proto())
+		if resp.GetMove() == nil {
+			unmoved = append(unmoved, s.Name)
+		}
+		if err := out[i].awaitMove(ctx, a, c, resp, options); err != nil {
+			failure = fmt.Errorf("%s: %w", files[i], err)
+			break
 		}
 	}
 	// The output includes what was applied before a failure: it stays applied.
@@ -176,11 +204,10 @@ func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []strin
 				cli.Printf(w, "  'spex spec amend' writes acceptances that do not expire into the file\n")
 			}
 			drawAcceptances(w, "no longer accepted", r.AcceptancesDropped, r.AcceptancesDroppedCount)
-			r.drawRetention(w)
-			r.drawExposed(w)
+			r.drawMove(w)
 		}
 	})
-	return errors.Join(failure, err)
+	return unmoved, errors.Join(failure, err)
 }
 
 // drawApplied writes in one line what was applied and what happens to the next step, and below it how

@@ -62,7 +62,7 @@ func (n Node) Apply(ctx context.Context, a *cli.App, specs []*spec.Specification
 	defer c.Close()
 	for _, s := range specs {
 		message := s.Proto()
-		if _, err := c.ApplySpecification(ctx, message); err != nil {
+		if _, err := c.ApplyWith(ctx, message, &spexv1.ApplyOptions{Deliberate: true, WithoutRollout: true}); err != nil {
 			return fmt.Errorf("apply %s: %w", message.GetName(), err)
 		}
 	}

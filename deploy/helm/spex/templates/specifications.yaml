@@ -2,7 +2,7 @@
 {{- if $specifications }}
 {{- $prefix := printf "%s-specs-" (include "spex.fullname" $) }}
 {{- $name := print $prefix (sha256sum $namespace | trunc 8) }}
-{{- $args := list "spec" "apply" "/etc/spex/files" "--namespace" $namespace "--timeout" "10m" }}
+{{- $args := list "spec" "apply" "/etc/spex/files" "--namespace" $namespace "--finish-after" ($.Values.rolloutFinishAfter | default "1h") "--timeout" "10m" }}
 {{- $pod := include "spex.jobTemplate" (merge (dict "name" "specifications" "args" $args "files" $name "onlyCA" true) $) }}
 ---
 apiVersion: v1

@@ -47,7 +47,7 @@ func Source(m *typesv1.Specification) *typesv1.Specification {
 		m = proto.CloneOf(m)
 	}
 	if r := m.GetRollout(); r != nil {
-		r.From, r.To = nil, nil
+		r.From, r.To, r.FinishAfter = nil, nil, nil
 	}
 	for _, r := range m.GetRules() {
 		r.Program = nil

@@ -1892,7 +1892,9 @@ type Rollout struct {
 	From []byte `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
 	To   []byte `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
 	// The rules and timeouts that are not checked meanwhile, for people.
-	Suspended     []string `protobuf:"bytes,4,rep,name=suspended,proto3" json:"suspended,omitempty"`
+	Suspended []string `protobuf:"bytes,4,rep,name=suspended,proto3" json:"suspended,omitempty"`
+	// If set, the rollout ends by itself once no removed step was taken for this long. It is stored, and left out of responses.
+	FinishAfter   *durationpb.Duration `protobuf:"bytes,5,opt,name=finish_after,json=finishAfter,proto3" json:"finish_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1951,6 +1953,13 @@ func (x *Rollout) GetTo() []byte {
 func (x *Rollout) GetSuspended() []string {
 	if x != nil {
 		return x.Suspended
+	}
+	return nil
+}
+
+func (x *Rollout) GetFinishAfter() *durationpb.Duration {
+	if x != nil {
+		return x.FinishAfter
 	}
 	return nil
 }
@@ -5213,12 +5222,13 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\arollout\x18\xc1\x05 \x01(\v2\x16.spex.types.v1.RolloutR\arollout\x12 \n" +
 	"\vexact_times\x18\x94\n" +
 	" \x01(\bR\n" +
-	"exactTimes\"n\n" +
+	"exactTimes\"\xac\x01\n" +
 	"\aRollout\x12!\n" +
 	"\ffrom_version\x18\x01 \x01(\x04R\vfromVersion\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\fR\x04from\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\fR\x02to\x12\x1c\n" +
-	"\tsuspended\x18\x04 \x03(\tR\tsuspended\"8\n" +
+	"\tsuspended\x18\x04 \x03(\tR\tsuspended\x12<\n" +
+	"\ffinish_after\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\vfinishAfter\"8\n" +
 	"\x04Stay\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
 	"\x06states\x18\x02 \x03(\tR\x06states\"L\n" +
@@ -5795,55 +5805,56 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	25, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
 	61, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
 	24, // 20: spex.types.v1.Specification.rollout:type_name -> spex.types.v1.Rollout
-	7,  // 21: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	61, // 22: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
-	29, // 23: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
-	7,  // 24: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
-	30, // 25: spex.types.v1.Instruction.term:type_name -> spex.types.v1.TermInstruction
-	7,  // 26: spex.types.v1.TermInstruction.type:type_name -> spex.types.v1.DataType
-	2,  // 27: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	61, // 28: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	62, // 29: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
-	8,  // 30: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
-	9,  // 31: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
-	33, // 32: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
-	2,  // 33: spex.types.v1.PossibleDeviation.kind:type_name -> spex.types.v1.ReportKind
-	20, // 34: spex.types.v1.PossibleDeviation.transition:type_name -> spex.types.v1.Transition
-	31, // 35: spex.types.v1.PossibleDeviation.findings:type_name -> spex.types.v1.Finding
-	62, // 36: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
-	20, // 37: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
-	62, // 38: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	62, // 39: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
-	20, // 40: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
-	25, // 41: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
-	0,  // 42: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
-	0,  // 43: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
-	20, // 44: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
-	20, // 45: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	18, // 46: spex.types.v1.Reading.other_sources:type_name -> spex.types.v1.OtherSources
-	42, // 47: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	46, // 48: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
-	60, // 49: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
-	62, // 50: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
-	13, // 51: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 52: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	20, // 53: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	14, // 54: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	15, // 55: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	16, // 56: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	17, // 57: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	62, // 58: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	62, // 59: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	62, // 60: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	57, // 61: spex.types.v1.CommitLoss.unread:type_name -> spex.types.v1.UnreadRows
-	62, // 62: spex.types.v1.LostCommit.time:type_name -> google.protobuf.Timestamp
-	59, // 63: spex.types.v1.LostCommit.steps:type_name -> spex.types.v1.UndoneStep
-	62, // 64: spex.types.v1.UndoneStep.event_time:type_name -> google.protobuf.Timestamp
-	65, // [65:65] is the sub-list for method output_type
-	65, // [65:65] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	65, // [65:65] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	61, // 21: spex.types.v1.Rollout.finish_after:type_name -> google.protobuf.Duration
+	7,  // 22: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
+	61, // 23: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	29, // 24: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
+	7,  // 25: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
+	30, // 26: spex.types.v1.Instruction.term:type_name -> spex.types.v1.TermInstruction
+	7,  // 27: spex.types.v1.TermInstruction.type:type_name -> spex.types.v1.DataType
+	2,  // 28: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
+	61, // 29: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	62, // 30: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	8,  // 31: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
+	9,  // 32: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
+	33, // 33: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
+	2,  // 34: spex.types.v1.PossibleDeviation.kind:type_name -> spex.types.v1.ReportKind
+	20, // 35: spex.types.v1.PossibleDeviation.transition:type_name -> spex.types.v1.Transition
+	31, // 36: spex.types.v1.PossibleDeviation.findings:type_name -> spex.types.v1.Finding
+	62, // 37: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	20, // 38: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
+	62, // 39: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	62, // 40: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	20, // 41: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
+	25, // 42: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
+	0,  // 43: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
+	0,  // 44: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
+	20, // 45: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
+	20, // 46: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
+	18, // 47: spex.types.v1.Reading.other_sources:type_name -> spex.types.v1.OtherSources
+	42, // 48: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	46, // 49: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	60, // 50: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	62, // 51: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	13, // 52: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 53: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	20, // 54: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	14, // 55: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	15, // 56: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	16, // 57: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	17, // 58: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	62, // 59: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	62, // 60: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	62, // 61: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	57, // 62: spex.types.v1.CommitLoss.unread:type_name -> spex.types.v1.UnreadRows
+	62, // 63: spex.types.v1.LostCommit.time:type_name -> google.protobuf.Timestamp
+	59, // 64: spex.types.v1.LostCommit.steps:type_name -> spex.types.v1.UndoneStep
+	62, // 65: spex.types.v1.UndoneStep.event_time:type_name -> google.protobuf.Timestamp
+	66, // [66:66] is the sub-list for method output_type
+	66, // [66:66] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }

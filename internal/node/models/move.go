@@ -1,0 +1,235 @@
+package models
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/catalog"
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/node/migration"
+	"github.com/spexio/spex/internal/query"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rollout"
+	"github.com/spexio/spex/internal/wire/callctx"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// movePatience bounds each part of a move that a request waits for, so that a program starts although a shard is down.
+const movePatience = 3 * time.Second
+
+// A move takes the instances of the other versions of a specification to its newest one.
+type move struct {
+	// to gets its number once the version is applied.
+	to machine.SpecKey
+	// where selects the instances. It is empty if none can move.
+	where string
+	// awaited has a function for each version in where, which reports whether its instances in a state are expected to move.
+	awaited map[uint64]func(state string) bool
+	// counts has the instances from before the move, unless uncounted is set.
+	counts    []*spexv1.StateCount
+	uncounted bool
+	// keepsRetention is set if instances stay because the move could prune them. wouldPrune is one that it would prune.
+	keepsRetention bool
+	wouldPrune     string
+}
+
+// planMove selects the instances that move from some versions to target. Unless prune is set, none moves that would be pruned at once.
+func (n *Service) planMove(ctx context.Context, versions history, target *typesv1.Specification, prune bool) *move {
+	m := &move{to: versions.newest().Key, awaited: map[uint64]func(string) bool{}}
+	others := slices.DeleteFunc(slices.Clone(versions), func(v catalog.SpecView) bool {
+		return !lookup.Judges(v.Definition) || !v.Model.Retiring && proto.Equal(v.Definition, target)
+	})
+	if len(others) == 0 || !lookup.Judges(target) {
+		return m
+	}
+	counting, cancel := withPatience(ctx)
+	defer cancel()
+	var err error
+	m.counts, err = n.countStates(counting, m.to)
+	m.uncounted = err != nil
+	for _, v := range others {
+		inUse := slices.ContainsFunc(m.counts, func(c *spexv1.StateCount) bool { return c.SpecVersion == v.Key.Version })
+		if !inUse && !m.uncounted && v.Key != versions[0].Key {
+			continue
+		}
+		waits, ok := rollout.Movable(v.Definition, target)
+		if !ok {
+			continue
+		}
+		term := fmt.Sprintf("spec_version == %d", v.Key.Version)
+		if v.Definition.GetRollout() != nil && target.GetRollout() == nil { // the missing step may have gone the other way
+			term += " && !state_unknown"
+		}
+		var held []string
+		for _, w := range waits {
+			if w.Limit == 0 {
+				term, held = term+" && state != "+strconv.Quote(w.State), append(held, w.State)
+			} else {
+				term += fmt.Sprintf(" && (state != %q || event_age < duration(%q))", w.State, w.Limit)
+			}
+		}
+		if states := rollout.PrunedSooner(v.Definition, target); len(states) > 0 && !prune {
+			in, expired := inStates(states), fmt.Sprintf("age >= duration(%q)", target.GetPruneTimeout().AsDuration())
+			if id, err := n.findInstance(ctx, m.to, term+" && "+in+" && "+expired); id != "" || err != nil {
+				// The other finished instances stay too: if the time is a mistake, they would be pruned next.
+				term, held = term+" && !("+in+" && (terminal || "+expired+"))", append(held, states...)
+				m.keepsRetention, m.wouldPrune = true, max(m.wouldPrune, id)
+			}
+		}
+		if longer := strings.TrimPrefix(m.where+" || "+term, " || "); len(longer) <= query.MaxBytes { // the others keep their instances
+			m.where, m.awaited[v.Key.Version] = longer, awaitedIn(v.Definition, target, held)
+		}
+	}
+	return m
+}
+
+func inStates(states []string) string {
+	var quoted []string
+	for _, state := range states {
+		quoted = append(quoted, strconv.Quote(state))
+	}
+	return "state in [" + strings.Join(quoted, ", ") + "]"
+}
+
+// awaitedIn returns a function that reports whether a move from own to target concerns the instances in a state, unless that is held.
+func awaitedIn(own, target *typesv1.Specification, held []string) func(state string) bool {
+	from, to, prunesAlike := lookup.New(own), lookup.New(target), migration.Retention(own) == migration.Retention(target)
+	return func(state string) bool {
+		finished := from.Final(state) && to.Final(state) && len(from.Staying(state))+len(to.Staying(state)) == 0
+		return to.HasState(state) && !(finished && prunesAlike) && !slices.Contains(held, state)
+	}
+}
+
+func withPatience(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, min(movePatience, callctx.Share(ctx, 1, 3, movePatience)))
+}
+
+// countStates counts all instances of a specification by version and state.
+func (n *Service) countStates(ctx context.Context, key machine.SpecKey) ([]*spexv1.StateCount, error) {
+	counts, err := n.Count(ctx, &spexv1.CountInstancesRequest{
+		Namespace: key.Namespace, Spec: key.Name, Limit: api.MaxStateCounts, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE,
+	})
+	if failed := counts.GetFailures(); len(failed) > 0 {
+		err = unavailable("shard %d did not count its instances: see 'spex cluster status'", failed[0].GetShard())
+	}
+	return counts.GetStates(), err
+}
+
+// findInstance returns the id of an instance of a specification for which an expression is true, or "".
+func (n *Service) findInstance(ctx context.Context, key machine.SpecKey, where string) (string, error) {
+	ctx, cancel := callctx.WithShare(ctx, 1, 2)
+	defer cancel()
+	for token := ""; ; {
+		page, err := n.List(ctx, &spexv1.ListInstancesRequest{
+			Namespace: key.Namespace, Spec: key.Name, Where: where, PageSize: 1, PageToken: token, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE,
+		})
+		switch token = page.GetNextPageToken(); {
+		case len(page.GetInstances()) > 0:
+			return page.Instances[0].GetId(), nil
+		case len(page.GetFailures()) > 0:
+			return "", unavailable("shard %d did not list its instances", page.Failures[0].GetShard())
+		case err != nil || token == "":
+			return "", err
+		}
+	}
+}
+
+// isEmpty reports whether the specification is known to have no instances.
+func (m *move) isEmpty() bool { return len(m.counts) == 0 && !m.uncounted }
+
+// left returns how many of some instances are expected to move.
+func (m *move) left(counts []*spexv1.StateCount) (sum uint64) {
+	for _, c := range counts {
+		if awaited := m.awaited[c.SpecVersion]; awaited != nil && (c.Other || awaited(c.State)) {
+			sum += c.Instances
+		}
+	}
+	return sum
+}
+
+func (m *move) notes() []string {
+	if !m.keepsRetention {
+		return nil
+	}
+	return []string{"some instances keep their version, since the new retention could prune them at once: to prune them, apply the file with 'spex spec apply --yes'"}
+}
+
+// moveNowOrLater moves instances to the version that was applied for as long as a request can wait, and leaves the rest to Later.
+func (n *Service) moveNowOrLater(ctx context.Context, m *move, applied *spexv1.ApplySpecificationResponse) *spexv1.InstanceMove {
+	sum := &spexv1.InstanceMove{}
+	if m.where == "" || !applied.Changed && !m.uncounted && m.left(m.counts) == 0 {
+		return sum
+	}
+	m.to.Version = applied.Version
+	now, cancel := withPatience(ctx)
+	defer cancel()
+	if n.Later == nil {
+		now = ctx
+	}
+	if !n.run(now, m, sum) {
+		if sum.Remaining = m.where; n.Later != nil {
+			n.Later(m.to, func(ctx context.Context) bool { return n.run(ctx, m, &spexv1.InstanceMove{}) })
+		}
+	}
+	return sum
+}
+
+// run carries out a move, adds the result to sum, and reports whether nothing is left to do.
+func (n *Service) run(ctx context.Context, m *move, sum *spexv1.InstanceMove) (done bool) {
+	if newest, _ := n.Catalog.Spec(m.to.Namespace, m.to.Name, 0); newest.Key != m.to { // that version has its own move
+		return true
+	}
+	if !n.pass(ctx, m, sum) {
+		return false
+	}
+	// An instance may have begun in the old version behind the first pass.
+	counts, err := n.countStates(ctx, m.to)
+	return err == nil && (m.left(counts) == 0 || n.pass(ctx, m, sum))
+}
+
+// pass goes through the instances once, and reports whether it has reached all.
+func (n *Service) pass(ctx context.Context, m *move, sum *spexv1.InstanceMove) (complete bool) {
+	complete = true
+	for token := ""; ; {
+		page, err := n.Migrate(ctx, &spexv1.MigrateInstancesRequest{
+			Namespace: m.to.Namespace, Spec: m.to.Name, SpecVersion: m.to.Version, Where: m.where, PageToken: token,
+		})
+		if err != nil {
+			return false
+		}
+		sum.Moved, sum.Unchecked = sum.Moved+page.Moved, sum.Unchecked+page.Unchecked
+		sum.Overdue, sum.Expired = sum.Overdue+page.Overdue, sum.Expired+page.Expired
+		busy := slices.ContainsFunc(page.Stayed, func(s *spexv1.StayedInstances) bool { return s.Reason == migration.Busy })
+		complete = complete && !busy && len(page.Failures) == 0
+		if token = page.NextPageToken; token == "" {
+			return complete
+		}
+	}
+}
+
+// Sweep moves the instances that ended rollouts have left behind and that can move by now, as when they have left a removed state. It
+// returns how many it has to leave although their state suits. Given that number, the next call reads no instance unless it has changed.
+func (n *Service) Sweep(ctx context.Context, key machine.SpecKey, stuck uint64) uint64 {
+	versions := history(n.Catalog.Versions(key.Namespace, key.Name))
+	newest := versions.newest()
+	m := n.planMove(ctx, slices.DeleteFunc(versions, func(v catalog.SpecView) bool {
+		return v.Key != newest.Key && v.Definition.GetRollout() == nil
+	}), newest.Definition, false)
+	left := m.left(m.counts)
+	if left == 0 || left == stuck {
+		return left
+	}
+	sum := &spexv1.InstanceMove{}
+	if !n.pass(ctx, m, sum) {
+		return 0
+	}
+	return left - min(left, sum.Moved)
+}
