@@ -20,7 +20,6 @@ import (
 // leaseSpec describes the lease of a copier, which runs for years.
 const leaseSpec = `
 name: lease
-model: specification
 transitions:
   - [active, pause, paused]
   - [paused, resume, active]
@@ -73,29 +72,42 @@ type leasing struct {
 	// running has the leases that take steps each month, and month counts the months.
 	running []string
 	month   int
+	// refunds counts the refunds of payments from before Spex, and adoption is the id of the entry of the adoption.
+	refunds  int
+	adoption string
 }
 
 // oldLeases are all active at first.
 var oldLeases = []string{
 	"old-busy", "old-busy-too", "old-broken", "old-after-mark", "old-after-mark-too", "old-in-rollout", "old-after-rollout",
-	"old-after-restart", "old-renamed", "old-refunded",
+	"old-after-restart", "old-renamed", "old-refunded-1", "old-refunded-2", "old-refunded-3", "old-refunded-4",
 }
 
 func (l *leasing) adopt() {
 	l.meet(oldLeases)
 	l.take("old-broken", "repair") // the complaint came before Spex
 	l.passMonth("old-busy", "old-busy-too", "old-broken", "new-first")
+	l.refundAnUnseenPayment()
 
 	look := l.look()
-	l.wantGates("the adoption", look, 0, 1)
+	l.wantGate("the adoption", look, 1)
 	if got := look.failing(); !slices.Equal(got, []string{"adoption"}) {
 		l.Fatalf("the adoption is listed as %q, want one entry:\n%s", got, look.text)
 	}
-	l.spex.spex("deviations", "mark", "fixed", look.BlindSpots[0].ID)
+	waitUntil(l.T, "the notification of the adoption", outboxPatience, func() bool { return len(l.inbox.all()) > 0 })
+	l.adoption = look.ids()["adoption"]
+	l.spex.spex("deviations", "mark", "fixed", l.adoption)
 	l.wantGreen("the mark")
 
 	l.passMonth("old-after-mark", "old-after-mark-too", "new-after-mark")
+	l.refundAnUnseenPayment()
 	l.wantGreen("a month with leases that have woken")
+}
+
+// refundAnUnseenPayment refunds a payment from before Spex, of a lease that has taken no step since.
+func (l *leasing) refundAnUnseenPayment() {
+	l.refunds++
+	l.take(fmt.Sprint("old-refunded-", l.refunds), "refund", "month=0", "amount=10")
 }
 
 // overtake lets refunds arrive before the payments that cover them.
@@ -125,16 +137,11 @@ func (l *leasing) rollOut() {
 	if err := os.WriteFile(file, []byte(nextLeaseSpec), 0o600); err != nil {
 		l.Fatal(err)
 	}
-	l.spex.spex("spec", "apply", "--rollout", file)
+	l.spex.spex("spec", "apply", file)
+	l.wantGreen("the new file")
 	l.passMonth("old-in-rollout", "new-in-rollout")
-	l.wantGreen("a month in the rollout")
-
-	l.spex.spex("spec", "rollout", "finish", "lease", "--timeout", "1m")
-	l.spex.spex("spec", "migrate", "lease", "--timeout", "1m")
-	look := l.look() // Spex calls no rule fine before it has run, and the next steps end that without a mark
-	if got, want := look.failing(), []string{"rule_never_ran agreed", "rule_never_ran refunded-once"}; !slices.Equal(got, want) {
-		l.Fatalf("before the first step under the new rules, the gates fail for %q, want %q:\n%s", got, want, look.text)
-	}
+	l.refundAnUnseenPayment()
+	l.wantGreen("a month after the new file")
 
 	l.passMonth("old-after-rollout", "new-after-rollout")
 	l.take("old-busy", "pay", "month=surcharged", "amount=45")
@@ -153,45 +160,45 @@ func (l *leasing) restart() {
 
 	l.passMonth()
 	l.take("old-broken", "end")
+	l.refundAnUnseenPayment()
 	l.wantGreen("a month after the restarts")
 }
 
-// plantBugs plants one bug after the other, and leaves each open. So the bugs that pass the first gate come first.
+// plantBugs plants one bug after the other, and leaves each open.
 func (l *leasing) plantBugs() {
 	bugs := []struct {
 		name  string
 		plant func()
 		// entry is what the bug adds to the list, and notification the kind of the message about it.
 		entry, notification string
-		firstGate           int
 	}{
 		{"a renamed field in a new lease", func() { l.take("new-first", "pay", "month=renamed", "total=40") },
-			"rule_unchecked agreed", "not_checked", 0},
+			"rule_unchecked agreed", "not_checked"},
 		{"a renamed field in adopted leases", func() { l.take("old-renamed", "read", "counter=9000") },
-			"rule_unchecked forward", "not_checked", 0},
+			"rule_unchecked forward", "not_checked"},
 		{"a missing key", func() { l.take("old-after-mark", "pay", "amount=40") },
-			"rule_unchecked paid-once", "not_checked", 0},
+			"rule_unchecked paid-once", "not_checked"},
 		{"a malformed amount", func() { l.take("old-busy-too", "refund", "month=malformed", "amount=1,50") },
-			"rule_unchecked covered", "not_checked", 0},
-		{"a refund of an unseen payment", func() { l.take("old-refunded", "refund", "month=0", "amount=10") },
-			"possible rule_broken covered", "not_checked", 0},
+			"rule_unchecked covered", "not_checked"},
+		{"an excess refund in a new lease", func() { l.take("new-after-mark", "refund", "month=excess", "amount=4000") },
+			"rule_broken covered", "rule_broken"},
 		{"a double payment in an adopted lease", func() { l.take("old-busy", "pay", "month=1", "amount=40") },
-			"rule_broken paid-once", "rule_broken", 1},
+			"rule_broken paid-once", "rule_broken"},
 		{"a forbidden step", func() { l.take("old-in-rollout", "resume") },
-			"step resume", "deviation", 1},
+			"step resume", "deviation"},
 		{"a missed deadline", func() { l.missDeadline("old-after-rollout") },
-			"rule_overdue repaired", "rule_overdue", 1},
+			"rule_overdue repaired", "rule_overdue"},
 	}
 	var entries []string
 	unheard := map[string]string{} // the name of each bug, by the kind of its message and the id of its entry
 	for _, bug := range bugs {
 		bug.plant()
 		look := l.look()
-		l.wantGates(bug.name, look, bug.firstGate, 1)
+		l.wantGate(bug.name, look, 1)
 		entries = append(entries, bug.entry)
 		slices.Sort(entries)
 		if got := look.failing(); !slices.Equal(got, entries) {
-			l.Fatalf("after %s, the gates fail for %q, want %q:\n%s", bug.name, got, entries, look.text)
+			l.Fatalf("after %s, the gate fails for %q, want %q:\n%s", bug.name, got, entries, look.text)
 		}
 		unheard[bug.notification+" "+look.ids()[bug.entry]] = bug.name
 	}
@@ -209,7 +216,7 @@ func (l *leasing) plantBugs() {
 		}
 		return len(unheard) == 0
 	})
-	for _, m := range l.inbox.all() {
+	for _, m := range l.inbox.all()[1:] { // the first is about the adoption
 		if planted[subject(m)] == "" {
 			l.Errorf("a notification names no planted bug: %+v", m)
 		}
@@ -284,6 +291,7 @@ type leaseList struct {
 	BlindSpots []struct {
 		ID, Kind, Rule string
 		Possible       *struct{ Kind, Rule string }
+		Note           bool
 	} `json:"blind_spots"`
 	Marked []struct {
 		Kind  string
@@ -291,11 +299,11 @@ type leaseList struct {
 	} `json:"marked_blind_spots"`
 
 	text string
-	// gates has the exit statuses of --fail-on-deviation and --fail-on-unchecked, if they were asked for.
-	gates [2]int
+	// status is the exit status of the command.
+	status int
 }
 
-// ids returns the id of each entry that fails a gate, by its kind and its rule or action. An entry that repeats another gets a "+".
+// ids returns the id of each entry that fails the gate, by its kind and its rule or action. An entry that repeats another gets a "+".
 func (list leaseList) ids() map[string]string {
 	ids := map[string]string{}
 	add := func(id string, words ...string) {
@@ -311,9 +319,11 @@ func (list leaseList) ids() map[string]string {
 		}
 	}
 	for _, b := range list.BlindSpots {
-		if b.Possible != nil {
+		switch {
+		case b.Note:
+		case b.Possible != nil:
 			add(b.ID, "possible", b.Possible.Kind, b.Possible.Rule)
-		} else {
+		default:
 			add(b.ID, b.Kind, b.Rule)
 		}
 	}
@@ -328,7 +338,7 @@ func (l *leasing) decodeList(r result) leaseList {
 		l.Fatalf("spex deviations: exit status %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
 	list := decode[leaseList](l.T, r.stdout)
-	list.text = r.stdout + r.stderr
+	list.text, list.status = r.stdout+r.stderr, r.code
 	return list
 }
 
@@ -342,29 +352,24 @@ func (l *leasing) list() leaseList {
 	return l.decodeList(l.startList().wait())
 }
 
-// look delivers all steps, and asks both gates once.
+// look delivers all steps, and asks the gate once.
 func (l *leasing) look() leaseList {
 	l.Helper()
 	l.deliver()
-	firstGate, secondGate := l.startList("--fail-on-deviation"), l.startList("--fail-on-unchecked")
-	first, second := firstGate.wait(), secondGate.wait()
-	list := l.decodeList(second)
-	list.text += first.stderr
-	list.gates = [2]int{first.code, second.code}
-	return list
+	return l.decodeList(l.startList("--fail-on-deviation").wait())
 }
 
-func (l *leasing) wantGates(after string, look leaseList, first, second int) {
+func (l *leasing) wantGate(after string, look leaseList, status int) {
 	l.Helper()
-	if want := [2]int{first, second}; look.gates != want {
-		l.Fatalf("after %s, the gates exit with %d, want %d; they fail for %q:\n%s", after, look.gates, want, look.failing(), look.text)
+	if look.status != status {
+		l.Fatalf("after %s, the gate exits with %d, want %d; it fails for %q:\n%s", after, look.status, status, look.failing(), look.text)
 	}
 }
 
 func (l *leasing) wantGreen(after string) {
 	l.Helper()
-	l.wantGates(after, l.look(), 0, 0)
-	if messages := l.inbox.all(); len(messages) > 0 {
-		l.Fatalf("after %s, a correct system has caused notifications: %+v", after, messages)
+	l.wantGate(after, l.look(), 0)
+	if messages := l.inbox.all(); len(messages) != 1 || messages[0].Data.Deviation != l.adoption {
+		l.Fatalf("after %s, a correct system has caused these notifications, want one for its adoption: %+v", after, messages)
 	}
 }

@@ -163,7 +163,7 @@ rules: [{name: refunded-once, action: refund, require: count.refund == 0}]
 			time.Sleep(15 * time.Second)
 		}
 		refundLate()
-		d.lists("adoption fixed")
+		d.lists("adoption open")
 		refundLate()
 		line := d.lists("adoption open")
 		if line.Instances != 0 || !strings.Contains(line.Text, "prune_timeout of 10s") {
@@ -220,7 +220,7 @@ func TestEarlierTransitionsPassNoGateOfATimeWithOnlyRefusedOnes(t *testing.T) {
 		since := &spexv1.ListDeviationsRequest{Since: timestamppb.Now()}
 		wantGate := func(fails bool) {
 			d.t.Helper()
-			if gate := d.list(since).Summary.Gate; (gate != "") != fails {
+			if gate := triage.Decide(triage.Gates{Deviation: true}, triage.Scope{}, d.list(since)).Text(); (gate != "") != fails {
 				d.t.Errorf("the gate says %q", gate)
 			}
 		}

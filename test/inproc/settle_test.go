@@ -240,7 +240,7 @@ func TestFindingsWaitThroughTheRetirementOfTheirVersion(t *testing.T) {
 		pack()
 		time.Sleep(settle.Longest)
 		d.wantAlerts(1)
-		d.wantMessages("rule_broken heavy 1")
+		d.wantMessages("rule_broken heavy 1", "not_checked  1") // the source is still stopped
 	})
 }
 
@@ -311,7 +311,7 @@ func TestFindingsWaitThroughARestore(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		got := d.messages()
 		slices.Sort(got) // shards have no order
-		if want := []string{"deviation bug 1", "rule_broken heavy 1"}; !slices.Equal(got, want) {
+		if want := []string{"deviation bug 1", "not_checked  9", "rule_broken heavy 1"}; !slices.Equal(got, want) { // and the restore itself
 			d.Errorf("the messages are %q, want %q", got, want)
 		}
 	})

@@ -55,7 +55,7 @@ func TestAHeldStepFailsOnlyTheGateOfItsSender(t *testing.T) {
 		mustInit(t, loans, "loan", "taken")
 		for _, cl := range []*client.Client{admin, loans} {
 			got := list(cl, "loan")
-			if len(got.GetList()) > 0 || got.GetSummary().GetGate() != "" || strings.Contains(fmt.Sprint(got.GetBlindSpots()), "held step") {
+			if len(got.GetList()) > 0 || got.GetSummary().GetFailing() > 0 || strings.Contains(fmt.Sprint(got.GetBlindSpots()), "held step") {
 				t.Errorf("the deviations of loan: %v", got)
 			}
 		}

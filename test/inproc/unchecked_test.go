@@ -82,7 +82,8 @@ func (d rentalDesk) lists(want string) *spexv1.BlindSpot {
 			d.t.Errorf("a line lacks its id or some of its words: %v", b)
 		}
 	}
-	fails := strings.Contains(want, triage.Open) || strings.Contains(want, triage.Back)
+	butNotes := strings.ReplaceAll(want, "rule_never_ran open", "")
+	fails := strings.Contains(butNotes, triage.Open) || strings.Contains(butNotes, triage.Back)
 	if strings.Join(got, ", ") != want || fails != (resp.Summary.UncheckedGate != "") {
 		d.t.Fatalf("not checked: %q with the gate %q, want %q", got, resp.Summary.UncheckedGate, want)
 	}
@@ -98,7 +99,7 @@ func (d rentalDesk) watermark(req *spexv1.SetWatermarkRequest) {
 	d.must(d.SetWatermark(d.t.Context(), req))
 }
 
-func TestAnUncheckedRuleEndsWithItsInstances(t *testing.T) {
+func TestAnUncheckedRuleOutlivesItsInstances(t *testing.T) {
 	for name, end := range map[string]func(d rentalDesk){
 		"finished": func(d rentalDesk) { step(d.t, d.Client, "a", "return", "", deposit) },
 		"deleted":  func(d rentalDesk) { d.must(d.Delete(d.t.Context(), "a")) },
@@ -129,17 +130,14 @@ func TestAnUncheckedRuleEndsWithItsInstances(t *testing.T) {
 				d.t.Errorf("%v leads to %v", line, ids)
 			}
 			end(d)
+			if line = d.lists("rule_unchecked open"); line.Instances != 0 || line.Count != 1 {
+				d.t.Errorf("afterwards it is %v", line)
+			}
+			d.must(d.mark(line, triage.Fixed))
 			d.lists("rule_unchecked fixed")
-			headline := d.list(&spexv1.ListDeviationsRequest{}).Summary.Headline
-			if !strings.Contains(headline, "earlier: 1 rule not fully checked") {
-				d.t.Errorf("the headline hides it: %s", headline)
-			}
-			if d.list(&spexv1.ListDeviationsRequest{WithEnded: true}).Summary.UncheckedGate == "" {
-				d.t.Error("a test would pass, although the rule was unchecked")
-			}
 		})
 	}
-	atTheDesk(t, "not by the unchecked step itself", func(d rentalDesk) {
+	atTheDesk(t, "and comes back with the next one", func(d rentalDesk) {
 		d.collect("a", deposit)
 		step(d.t, d.Client, "a", "return", "")
 		d.must(d.mark(d.lists("rule_unchecked open"), triage.Fixed))
@@ -147,12 +145,12 @@ func TestAnUncheckedRuleEndsWithItsInstances(t *testing.T) {
 		d.collect("b")
 		d.lists("rule_unchecked back")
 	})
-	atTheDesk(t, "not if the rule has never decided", func(d rentalDesk) {
+	atTheDesk(t, "also if the rule has never decided", func(d rentalDesk) {
 		d.specify(strings.Replace(rentals, "[collect, return]", "collect", 1))
 		d.collect("a")
 		d.lists("rule_unchecked open")
 		step(d.t, d.Client, "a", "return", "")
-		d.lists("rule_never_ran open, rule_unchecked fixed")
+		d.lists("rule_unchecked open")
 	})
 }
 

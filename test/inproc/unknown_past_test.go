@@ -150,13 +150,14 @@ func TestAnAdoptionIsToldOnce(t *testing.T) {
 		u.must(u.MigrateInstances(u.t.Context(), "meter"))
 		u.snapshot("a")
 		u.send("a", "bill")
-		u.lists("lacks_step open, rule_unchecked open")
-		u.send("a", "read; read; bill")
-		u.entry(triage.Adoption)
+		u.lists("lacks_step open, adoption open, rule_unchecked open")
+		u.must(u.mark(u.entry(triage.Adoption), triage.Fixed))
+		u.send("a", "bill")
+		u.lists("rule_unchecked open, lacks_step known, adoption fixed")
 	})
-	atTheUtility(t, "and ends with its only instance", func(u utility) {
+	atTheUtility(t, "and outlives its only instance", func(u utility) {
 		u.send("a", "bill month=jan; remove")
-		u.lists("adoption fixed")
+		u.lists("adoption open")
 	})
 	atTheUtility(t, "unless its rule is known, as a release may have marked it", func(u utility) {
 		u.send("new", "bill")
@@ -223,7 +224,7 @@ func TestAPossibleDeviationIsNoUncheckedRule(t *testing.T) {
 		u.must(u.MigrateInstances(u.t.Context(), "meter"))
 		u.snapshot("a")
 		u.send("a", "remove")
-		if entry := u.lists("lacks_step open"); entry.Possible.GetRule() != "billed" {
+		if entry := u.lists("lacks_step open, adoption open"); entry.Possible.GetRule() != "billed" {
 			u.t.Error(entry)
 		}
 	})

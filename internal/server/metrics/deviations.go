@@ -11,7 +11,7 @@ import (
 var (
 	deviationsByState = describe("deviations_by_state", "The deviations that 'spex deviations' lists. Only the leader of the catalog reports them.", "namespace", "specification", "kind", "state")
 	deviationsFailing = describe("deviations_failing", "Deviations that fail a gate: they are open or back, and on_error does not accept them. Only the leader of the catalog reports them.", "namespace", "specification")
-	blindSpots        = describe("blind_spots", "Things that were not checked. Only the leader of the catalog reports them.", "namespace", "specification", "kind")
+	blindSpots        = describe("blind_spots", "Entries under NOT CHECKED that fail the gate. Only the leader of the catalog reports them.", "namespace", "specification", "kind")
 )
 
 // lists reports the list of deviations of each namespace.

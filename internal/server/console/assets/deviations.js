@@ -30,11 +30,14 @@ export const firstOf = d => d.first_event_time || d.first_time;
 export const lastOf = d => d.last_event_time || d.last_time;
 
 // lookOf returns the class of a deviation, and lookOfAll that of a list.
-export const lookOf = d => d.fails ? 'violates' : unsettled.includes(d.state) ? 'unknown' : 'calm';
-export const lookOfAll = ({ summary: s, failures }) => failures.length || s.failing ? 'violates' : s.gate || s.unchecked_gate || s.open || s.back ? 'unknown' : '';
+export const lookOf = d => d.fails ? 'violates' : unsettled.includes(d.state) && !d.note ? 'unknown' : 'calm';
+export const lookOfAll = ({ summary: s, failures }) => failures.length || s.failing ? 'violates' : s.gate || s.open || s.back ? 'unknown' : '';
 
 const meanings = { back: 'It was fixed, and has happened again', open: 'Nobody has fixed it or answers for it', known: 'Somebody answers for it', fixed: 'It has not happened since it was fixed' };
-export const stateOf = d => h(`span.state.${lookOf(d)}${isDoubt(d) ? '.doubt' : ''}`, { 'data-state': d.state, title: meanings[d.state] }, d.state);
+export function stateOf(d) {
+  const [word, title] = d.note && unsettled.includes(d.state) ? ['note', 'It does not fail the gate'] : [d.state, meanings[d.state]];
+  return h(`span.state.${lookOf(d)}${isDoubt(d) ? '.doubt' : ''}`, { 'data-state': d.state, title }, word);
+}
 
 export const headlineOf = found => name(found.summary.headline);
 

@@ -223,7 +223,7 @@ async function notice() {
     announce(linkTo(news), stateOf(news), ' ', name(news.spec), ': ', titleOf(news));
     return;
   }
-  const isNews = b => !noticed.has(keyOf(b)) && Date.parse(b.last_time) > recent && b.id !== data?.spot?.id;
+  const isNews = b => !b.note && !noticed.has(keyOf(b)) && Date.parse(b.last_time) > recent && b.id !== data?.spot?.id;
   const line = found?.blind_spots.filter(isPossible).find(isNews);
   if (!line) return;
   noticed.add(keyOf(line));

@@ -16,6 +16,7 @@ import { possibleMark, possibleTitle } from './doubts.js';
  * @property {string} rule
  * @property {string} reason
  * @property {string} state
+ * @property {boolean} note
  * @property {string[]} marks
  * @property {string} text
  * @property {string} count

@@ -150,7 +150,6 @@ function absent(data, { path, query }) {
 
 /** Says what to do about a doubt: in a sentence, and then at length. @type {(b: object) => HTMLElement} */
 function toDo(b) {
-  if (b.state === 'fixed' && !b.triage?.state) return h('p.explanation', name(b.remedy)); // it has ended by itself, and the remedy says why
   const more = b.advice && b.remedy.startsWith(b.advice) ? b.remedy.slice(b.advice.length).trim() : b.remedy;
   return h('section.todo', { 'data-key': 'todo' }, h('h2', headingOf(b) || 'What to do'),
     b.advice ? h('p', name(b.advice)) : null, more ? h('p', name(more)) : null,
