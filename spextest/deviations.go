@@ -3,7 +3,7 @@ package spextest
 import (
 	"context"
 	"fmt"
-	"slices"
+	"strings"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/model"
@@ -13,49 +13,60 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// alwaysShown has the kinds of blind spots that a test can mend, and that are therefore shown even if they do not fail the run.
-var alwaysShown = []string{triage.RuleUnchecked, triage.RuleNeverRan, triage.RuleCannotFail, triage.Held}
-
 // specStep is a transition of a specification.
 type specStep struct {
 	spec string
 	step model.Transition
 }
 
-// reportDeviations prints the deviations that fail a gate, with their tests, the possible deviations, and the rules that checked
-// nothing. It returns whether one of them fails the run whatever the other tests do.
+// readList returns the deviations, once the known ones are marked.
+func (c *config) readList(ctx context.Context, m client.Manager) (*spexv1.ListDeviationsResponse, error) {
+	req := &spexv1.ListDeviationsRequest{OnlyList: true, WithEnded: true}
+	list, err := m.FindDeviations(ctx, req)
+	mark := triage.KnownRequest(list, c.known, "spextest.Known")
+	if err != nil || mark == nil {
+		return list, err
+	}
+	if _, err := m.MarkDeviations(ctx, mark); err != nil {
+		return nil, err
+	}
+	return m.FindDeviations(ctx, req)
+}
+
+// reportDeviations prints the deviations that fail the gate or are known, with their tests, and what was not checked. It returns whether
+// one of them fails the run whatever the other tests do.
 func (c *config) reportDeviations(ctx context.Context, m client.Manager) (violated bool, err error) {
-	resp, err := m.FindDeviations(ctx, &spexv1.ListDeviationsRequest{OnlyList: true, WithEnded: true})
+	list, err := c.readList(ctx, m)
 	if err != nil {
 		return false, err
 	}
-	reasons := triage.Decide(triage.Gates{Deviation: true, Unchecked: c.failUnchecked}, c.scope(), resp)
-	c.told = map[specStep]bool{}
-	for _, d := range resp.GetList() {
-		if !reasons.HasDeviation(d) {
-			continue
-		}
+	scope := c.scope()
+	reasons := triage.Decide(c.gates, scope, list)
+	c.steps, c.told = map[specStep]*spexv1.DeviationInfo{}, map[specStep]bool{}
+	for _, d := range list.GetList() {
 		if t := d.GetTransition(); d.GetKind() == triage.Step {
-			c.told[specStep{d.GetSpec(), model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}}] = true
+			step := specStep{d.GetSpec(), model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}}
+			c.steps[step], c.told[step] = d, reasons.HasDeviation(d)
 		}
 		title := safetext.Visible(triage.Caption(d))
-		fmt.Fprintf(c.output, "spextest: %s: DEVIATION: %s (%d in all, last by %s)\n  %s\n", d.GetSpec(), title, d.GetCount(), ids.describe(d.GetLastInstance()), d.GetExplanation())
+		switch {
+		case d.GetState() == triage.Known:
+			c.printLine(d.GetSpec(), "known: "+title, d.GetId())
+		case reasons.HasDeviation(d):
+			c.printLine(d.GetSpec(), fmt.Sprintf("DEVIATION: %s (%d in all, last by %s)", title, d.GetCount(), ids.describe(d.GetLastInstance())), d.GetId())
+			c.printNotes(d.GetExplanation())
+		}
 	}
-	for _, b := range resp.GetBlindSpots() {
-		fails := reasons.HasBlindSpot(b)
-		prefix := "spextest: "
-		if b.GetSpec() != "" {
-			prefix += b.GetSpec() + ": "
-		}
-		if b.GetPossible() != nil {
-			c.reportPossible(prefix, b, fails)
-			continue
-		}
-		if fails {
-			prefix += "NOT CHECKED: "
-		}
-		if fails || slices.Contains(alwaysShown, b.GetKind()) || b.GetExample() != nil {
-			c.reportBlindSpot(prefix, b)
+	for _, b := range triage.AllBlindSpots(list) {
+		switch {
+		case b.GetState() == triage.Known:
+			c.printLine(b.GetSpec(), "known: "+safetext.Visible(b.GetTitle()), b.GetId())
+		case b.GetPossible() != nil:
+			c.reportPossible(b)
+		case !scope.IsNote(b):
+			c.reportBlindSpot("NOT CHECKED: ", b)
+		case b.GetRule() != "": // compareModels says the other notes in its own words
+			c.reportBlindSpot("", b)
 		}
 	}
 	for _, r := range reasons {
@@ -63,11 +74,25 @@ func (c *config) reportDeviations(ctx context.Context, m client.Manager) (violat
 			fmt.Fprintf(c.output, "spextest: %s\n", r.Text)
 		}
 	}
+	if unmatched := triage.Unmatched(c.known, list); len(unmatched) > 0 {
+		fmt.Fprintf(c.output, "spextest: this run has nothing that can be known under %s\n", strings.Join(unmatched, ", "))
+	}
+	if id := reasons.IDToKnow(); id != "" && !c.report {
+		fmt.Fprintf(c.output, "spextest: if an entry may stay, name its id, as in spextest.Known(%q)\n", id)
+	}
 	return len(reasons) > 0, nil
 }
 
+// printLine prints the first line of an entry. spec is empty if it may be about any specification.
+func (c *config) printLine(spec, text, id string) {
+	if spec != "" {
+		text = spec + ": " + text
+	}
+	fmt.Fprintf(c.output, "spextest: %s [id %s]\n", text, id)
+}
+
 // reportBlindSpot prints something that was not checked, with its details, since no command can show them after the run.
-func (c *config) reportBlindSpot(prefix string, b *spexv1.BlindSpot) {
+func (c *config) reportBlindSpot(label string, b *spexv1.BlindSpot) {
 	advice := b.GetAdvice()
 	switch b.GetKind() {
 	case triage.Held: // after the tests, waiting does not help
@@ -75,7 +100,7 @@ func (c *config) reportBlindSpot(prefix string, b *spexv1.BlindSpot) {
 	case triage.RuleNeverRan:
 		advice = "Add a test with a step that the rule applies to."
 	}
-	fmt.Fprintf(c.output, "%s%s\n", prefix, safetext.Visible(b.GetTitle()))
+	c.printLine(b.GetSpec(), label+safetext.Visible(b.GetTitle()), b.GetId())
 	c.printNotes(b.GetText(), b.GetExample().GetExplanation(), advice)
 }
 
@@ -88,27 +113,24 @@ func (c *config) printNotes(notes ...string) {
 }
 
 // reportPossible prints a possible deviation with its test, also if it does not fail the run.
-func (c *config) reportPossible(prefix string, b *spexv1.BlindSpot, fails bool) {
+func (c *config) reportPossible(b *spexv1.BlindSpot) {
 	p := b.GetPossible()
 	count := wording.Count(b.GetCount(), "instance")
 	if last := b.GetExample().GetInstance(); last != "" {
 		count += ", last " + ids.describe(last)
 	}
-	fmt.Fprintf(c.output, "%sPOSSIBLE DEVIATION: %s (%s)\n", prefix, safetext.Visible(p.GetTitle()), count)
+	c.printLine(b.GetSpec(), fmt.Sprintf("POSSIBLE DEVIATION: %s (%s)", safetext.Visible(p.GetTitle()), count), b.GetId())
 	c.printNotes(triage.Evidence(b), p.GetWhy(), p.GetRemedy())
-	if !fails {
-		fmt.Fprintln(c.output, "  It fails the run only with the option FailOnUnchecked.")
-	}
 }
 
 // scope leaves to compareModels the steps that are learned, new or unclear, and whether the tests took enough steps.
 func (c *config) scope() triage.Scope {
-	s := triage.Scope{Tests: true, Notes: []string{triage.Learning}}
+	s := triage.Scope{Tests: true, Strict: c.strict, Notes: []string{triage.Learning}}
 	s.Own = func(d *spexv1.DeviationInfo) bool {
 		return d.GetKind() != triage.Step || d.GetConformance() == client.ConformanceForbidden
 	}
 	if c.partial() != "" || c.part != "" || c.merge { // tests outside this run may take the steps
-		s.Notes = append(s.Notes, triage.RuleNeverRan, triage.RuleCannotFail, triage.NoSteps)
+		s.Strict, s.Notes = false, append(s.Notes, triage.RuleCannotFail, triage.NoSteps)
 	}
 	return s
 }

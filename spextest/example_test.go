@@ -39,7 +39,7 @@ func (suite) Run() int {
 // In a package's tests this is
 //
 //	func TestMain(m *testing.M) {
-//		os.Exit(spextest.Run(m, spextest.Specs("testdata/orders.yaml"), spextest.Dir("testdata/spex"), spextest.FailOnUnchecked()))
+//		os.Exit(spextest.Run(m, spextest.Specs("testdata/orders.yaml"), spextest.Dir("testdata/spex")))
 //	}
 func Example() {
 	dir, err := os.MkdirTemp("", "spextest")

@@ -32,7 +32,7 @@ type seen struct {
 // gather reads from the manager the steps that the tests took. The result several has the
 // specifications that the tests applied in more than one version, with the number of versions: they
 // have no single model to write to a file.
-func gather(ctx context.Context, m client.Manager) (all []seen, several map[string]uint64, err error) {
+func (c *config) gather(ctx context.Context, m client.Manager) (all []seen, several map[string]uint64, err error) {
 	models, err := m.Models(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -55,9 +55,24 @@ func gather(ctx context.Context, m client.Manager) (all []seen, several map[stri
 		if err != nil {
 			return nil, nil, err
 		}
-		all = append(all, steps)
+		all = append(all, c.withoutKnown(steps))
 	}
 	return all, several, nil
+}
+
+// withoutKnown leaves out the deviating steps that are known, and those that only follow from them.
+func (c *config) withoutKnown(s seen) seen {
+	for step, d := range c.steps {
+		if step.spec != s.spec.Name || d.GetState() != triage.Known {
+			continue
+		}
+		known := []model.Transition{step.step}
+		for _, t := range d.GetConsequences().GetExamples() {
+			known = append(known, model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()})
+		}
+		s.transitions = slices.DeleteFunc(s.transitions, func(t model.Transition) bool { return slices.Contains(known, t) })
+	}
+	return s
 }
 
 // happened returns the steps that the tests took. The model alone does not show them if it began as
@@ -106,7 +121,7 @@ func checked(s *spec.Specification) bool {
 
 // passed removes the files of earlier failed runs for the specifications that the tests used.
 func (c *config) passed(ctx context.Context, m client.Manager) error {
-	all, _, err := gather(ctx, m)
+	all, _, err := c.gather(ctx, m)
 	if err != nil {
 		return err
 	}
@@ -122,7 +137,7 @@ func (c *config) passed(ctx context.Context, m client.Manager) error {
 // models. A run that fails writes its steps to files beside the existing models. violated is set
 // if the tests violated a rule.
 func (c *config) compareModels(ctx context.Context, m client.Manager, violated bool) (code int, err error) {
-	all, several, err := gather(ctx, m)
+	all, several, err := c.gather(ctx, m)
 	if err != nil {
 		return 1, err
 	}
@@ -234,8 +249,11 @@ func (c *config) judge(s seen, transitions []model.Transition) (verdict, error) 
 			why, forbidden = table.Explain(t, reason), true
 		}
 		fails = fails || forbidden
-		if forbidden && !c.told[specStep{s.spec.Name, t}] {
+		if step := (specStep{s.spec.Name, t}); forbidden && !c.told[step] {
 			title := safetext.Visible(triage.StepCaption(client.ConformanceForbidden, t))
+			if d := c.steps[step]; d != nil {
+				title += " [id " + d.GetId() + "]"
+			}
 			fmt.Fprintf(&text, "spextest: %s: DEVIATION: %s\n  %s\n", s.spec.Name, title, why)
 		}
 	}

@@ -33,12 +33,12 @@ func TestAPossibleDeviationIsPrintedAlsoIfItFailsNothing(t *testing.T) {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for want, options := range [][]Option{nil, {FailOnUnchecked()}} {
+	for want, options := range [][]Option{{AllowUnchecked()}, nil} {
 		var out bytes.Buffer
 		code := Run(closeSteps{t}, append(options, Specs(file), Dir(t.TempDir()), Output(&out))...)
 		printed := strings.Contains(out.String(), "plan: POSSIBLE DEVIATION: closed --[bill]-> closed (1 instance") &&
 			strings.Contains(out.String(), "Synchronise the clocks")
-		if code != want || !printed || strings.Contains(out.String(), "only with the option") != (want == 0) {
+		if code != want || !printed || strings.Contains(out.String(), "spextest.Known(") != (want == 1) {
 			t.Errorf("status %d, want %d:\n%s", code, want, &out)
 		}
 	}

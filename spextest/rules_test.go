@@ -39,7 +39,7 @@ func TestRules(t *testing.T) {
 		{kilos: "31", want: "31 < 30 is false", code: 1},
 		{kilos: "31", partial: "-run", want: `DEVIATION: rule "light" is broken`, code: 1},
 		{kilos: "31", reportOnly: true, want: `DEVIATION: rule "light" is broken`},
-		{kilos: "many", want: `rule "light" could not be checked`},
+		{kilos: "many", want: `rule "light" could not be checked`, code: 1},
 	} {
 		var out bytes.Buffer
 		dir := t.TempDir()

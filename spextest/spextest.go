@@ -2,19 +2,19 @@
 // tests, without a server. Pass Manager to the code under test.
 //
 //	func TestMain(m *testing.M) {
-//		os.Exit(spextest.Run(m, spextest.Specs("testdata/orders.yaml"), spextest.FailOnUnchecked()))
+//		os.Exit(spextest.Run(m, spextest.Specs("testdata/orders.yaml")))
 //	}
 //
 // The run fails when the tests took a step that a specification forbids, even if on_error accepts the step. With the line
 // `model: specification`, a step to another state than the one that the specification names is forbidden too. The output also lists the
 // transitions that no test has taken.
 //
-// The run also fails for a forbidden step, a broken rule, a lost step, or a deadline or timeout that passed while the tests ran, even
-// if only some of them ran, unless on_error accepts it. Possible deviations and unchecked rules are printed, and fail the run only
-// with FailOnUnchecked.
+// The run also fails for a broken rule, a lost step, or a deadline or timeout that passed while the tests ran, even if only some of
+// them ran, unless on_error accepts it.
 //
-// The run fails when a step is still held at the end, or an asynchronous step was refused, for example for an unknown specification or
-// instance: nothing has checked that step. A refused synchronous step only returns its error, and does not fail the run.
+// It fails as well if something was not checked: there is a possible deviation, a rule lacked a value, a step was refused or is still
+// held, or no specification had a step. A rule without a case, and a specification without a step beside one with steps, are only notes.
+// If a finding may stay, such as that of a test which takes a forbidden step on purpose, pass its id to Known.
 //
 // # Learned models
 //
@@ -53,6 +53,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/client/local"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/spec/specfile"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
@@ -134,11 +135,14 @@ type config struct {
 	pictures      string
 	specs         []string
 	merge, report bool
-	failUnchecked bool
+	gates         triage.Gates
+	strict        bool
+	known         []string
 	output        io.Writer
 	partial       func() string
-	// told has the forbidden steps that reportDeviations has printed.
-	told map[specStep]bool
+	// steps has the deviations that are steps, and told those that reportDeviations has printed.
+	steps map[specStep]*spexv1.DeviationInfo
+	told  map[specStep]bool
 }
 
 // Dir sets the directory of the models, which has one file for each specification. Run creates
@@ -172,14 +176,21 @@ func Shared(part string) Option { return func(c *config) { c.part = part } }
 // can complete a model.
 func Merge() Option { return func(c *config) { c.merge = true } }
 
-// ReportOnly reports how models differ from their specifications, and does not fail the run.
+// ReportOnly prints all findings, and lets none fail the run, like --fail-on-deviation=false of the commands.
 // `go test` of several packages shows the report only with -v.
 func ReportOnly() Option { return func(c *config) { c.report = true } }
 
-// FailOnUnchecked also fails the run if something was not checked, like the flag --fail-on-unchecked of the commands: there is a
-// possible deviation, a rule lacked a value, a rule has decided nothing, or a specification had no step. The last two do not fail a run
-// that leaves tests out or uses Shared or Merge, since other tests may take those steps. ReportOnly overrides this option.
-func FailOnUnchecked() Option { return func(c *config) { c.failUnchecked = true } }
+// AllowUnchecked lets possible deviations and unchecked rules pass, like --fail-on-unchecked=false of the commands. A step that is still
+// held, or an asynchronous step that was refused, fails the run all the same. AllowUnchecked overrides FailOnUnchecked.
+func AllowUnchecked() Option { return func(c *config) { c.gates.Unchecked = false } }
+
+// FailOnUnchecked also fails the run for its notes: a rule has had no case, or a specification no step. It has no effect on a run that
+// leaves tests out or uses Shared or Merge, since other tests may take those steps.
+func FailOnUnchecked() Option { return func(c *config) { c.strict = true } }
+
+// Known names deviations, and entries for what was not checked, that are printed and do not fail the run. A run that fails prints their
+// ids, which are the same in each run. A forbidden step that is known is left out of the model.
+func Known(ids ...string) Option { return func(c *config) { c.known = append(c.known, ids...) } }
 
 // Draw writes a picture (NAME.svg) of what the tests did to a directory, for each specification. Steps that the
 // specification forbids are marked, and so are its transitions that no test took.
@@ -192,7 +203,7 @@ func Output(w io.Writer) Option { return func(c *config) { c.output = w } }
 // the tests when they failed, 1 when the run fails for a reason that the package's
 // documentation names or a file cannot be written, else 0.
 func Run(m interface{ Run() int }, opts ...Option) int {
-	c := &config{output: os.Stderr, partial: partialRun}
+	c := &config{gates: triage.WholeGate(), output: os.Stderr, partial: partialRun}
 	for _, o := range opts {
 		o(c)
 	}
@@ -262,7 +273,7 @@ func (c *config) run(m interface{ Run() int }) (code int, err error) {
 		if c.dir != "" {
 			fmt.Fprintf(c.output, "spextest: the tests failed, so the .spex files in %s stay as they are\n", c.dir)
 		}
-		all, _, err := gather(ctx, manager)
+		all, _, err := c.gather(ctx, manager)
 		return code, errors.Join(err, c.writeSeen(all))
 	}
 	if why := c.partial(); why != "" && !c.merge {

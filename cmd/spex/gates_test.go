@@ -147,13 +147,14 @@ steps:
 			"--faults=kill", "--count=1", "--hold=1ms", "--settle=1ms", r.gate)
 	},
 	"dev": func(r gateRun) int {
-		return r.sh.run(r.t, "dev", "--spec", r.file("scale.yaml", scaleSpec), "--fail-on-deviation=false", r.gate,
+		other := map[string]string{"--fail-on-deviation": "--fail-on-unchecked=false", "--fail-on-unchecked": "--fail-on-deviation=false"}
+		return r.sh.run(r.t, "dev", "--spec", r.file("scale.yaml", scaleSpec), other[r.gate], r.gate,
 			"--", os.Args[0], "-test.run=^TestEveryGateInEverySituation$", "-gates.play", r.name)
 	},
 	"spextest": func(r gateRun) int {
 		opts := []spextest.Option{spextest.Specs(r.file("scale.yaml", scaleSpec)), spextest.Output(&r.sh.stdout)}
-		if r.gate == "--fail-on-unchecked" {
-			opts = append(opts, spextest.FailOnUnchecked())
+		if r.gate == "--fail-on-deviation" {
+			opts = append(opts, spextest.AllowUnchecked())
 		}
 		return spextest.Run(testsFunc(func() { r.play(r.t, spextest.Manager()) }), opts...)
 	},

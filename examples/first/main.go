@@ -1,6 +1,6 @@
 // A first program: an order that is shipped before it is paid.
 //
-//	spex dev --spec docs/examples/order.yaml --fail-on-deviation --fail-on-unchecked -- go run ./examples/first
+//	spex dev --spec docs/examples/order.yaml -- go run ./examples/first
 package main
 
 import (

@@ -63,9 +63,9 @@ func (s *outboxScene) needs(program string, args ...string) {
 	}
 }
 
-// strictDev runs a command under `spex dev`, as the manual does.
-func (s *outboxScene) strictDev(command ...string) result {
-	args := []string{"dev", "--spec", s.specFile(), "--outbox", "spex_outbox", "--fail-on-deviation", "--fail-on-unchecked", "--"}
+// underDev runs a command under `spex dev`, as the manual does.
+func (s *outboxScene) underDev(command ...string) result {
+	args := []string{"dev", "--spec", s.specFile(), "--outbox", "spex_outbox", "--"}
 	return s.spex.startSpex(append(args, command...)...).wait()
 }
 
@@ -89,8 +89,8 @@ func (s *outboxScene) rails() {
 	model := manualExample(s.T, "outbox.md", "Rails", "ruby")
 	baseClass := manualExample(s.T, "outbox.md", "Tests that truncate tables and repeat ids", "ruby")
 	suite := railsTestHelper + model + baseClass + railsTests
-	s.wantResult(s.strictDev("ruby", "-e", suite, url, dir, "1"), 0, "No deviations in 30 steps of 20 instances")
-	withBug := s.strictDev("ruby", "-e", suite, url, dir, "2")
+	s.wantResult(s.underDev("ruby", "-e", suite, url, dir, "1"), 0, "No deviations in 30 steps of 20 instances")
+	withBug := s.underDev("ruby", "-e", suite, url, dir, "2")
 	s.wantResult(withBug, 1, "0 failures, 0 errors")
 	s.wantResult(withBug, 1, "(1 in all")
 }

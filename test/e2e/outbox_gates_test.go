@@ -37,7 +37,7 @@ func (s *outboxScene) wantResult(r result, status int, says string) {
 // runDev lets `spex dev` check a command that ends right after the function.
 func (s *outboxScene) runDev(do func(), flags ...string) result {
 	file := filepath.Join(s.TempDir(), "running")
-	args := append([]string{"dev", "--spec", s.specFile(), "--outbox", "spex_outbox", "--fail-on-unchecked"}, flags...)
+	args := append([]string{"dev", "--spec", s.specFile(), "--outbox", "spex_outbox"}, flags...)
 	dev := s.spex.startSpex(append(args, "--", "sh", "-c", handshake(file))...)
 	s.during(file, do)
 	return dev.wait()

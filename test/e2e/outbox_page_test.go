@@ -55,7 +55,7 @@ func TestClientsOnTheOutboxPage(t *testing.T) {
 		node --input-type=module -e "$3"
 		"$0" deviations --fail-on-deviation
 		"$0" instance get order-17`
-	dev := exec.CommandContext(t.Context(), binary, "dev", "--spec", specification, "--outbox", "spex_outbox", "--fail-on-unchecked", "--",
+	dev := exec.CommandContext(t.Context(), binary, "dev", "--spec", specification, "--outbox", "spex_outbox", "--",
 		"sh", "-c", shop, binary, example("sql"), example("python")+callDjangoExample, example("js")+callNodeExample)
 	dev.Dir = installed
 	dev.Env = append(os.Environ(), "DATABASE_URL="+d.relayURL, "SHOP_URL="+d.postgres.URL(d.name), "PYTHONPATH=source/python", "OTEL_SERVICE_NAME=webshop")

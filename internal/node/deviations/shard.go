@@ -53,7 +53,7 @@ func (r reader) read(catalog *catalog.Catalog, most int, now time.Time) *spexv1.
 	states := shard.CountStates(req.GetNamespace(), req.GetSpec())
 	resp.BlindSpots = append(resp.BlindSpots, r.doubts(catalog)...) // first, so that the ledger has the finding of each overdue instance
 	entries, complete := shard.Ledger(req.GetNamespace(), req.GetSpec())
-	if !complete {
+	if !complete && shard.Applied() > 0 { // a shard gets its feature level with its first entry
 		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.Upgrade})
 	}
 	var listed, possible []*ledger.Entry

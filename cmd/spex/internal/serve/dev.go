@@ -64,11 +64,12 @@ after it was marked as fixed.
 
 With a COMMAND, such as your tests, start one node on free ports, run the command
 with SPEX_ADDR and SPEX_URL, and print the deviations. The exit status is that of
-the command if it failed. Otherwise it is 1 for a deviation, for a step that is
-still held, or if nothing was checked. A possible deviation is printed, and fails
-the run only with --fail-on-unchecked.`,
+the command if it failed. Otherwise it is 1 for a deviation, for an entry under
+NOT CHECKED, such as a possible deviation, or if nothing was checked. A rule or a
+specification that no test has used is only a note, and so is an open deadline.`,
 		Example: `  spex dev --demo
-  spex dev --spec order.yaml --fail-on-deviation --fail-on-unchecked --junit spex.xml -- npm test`,
+  spex dev --spec order.yaml --junit spex.xml -- npm test
+  spex dev --spec order.yaml --outbox spex_outbox --outbox spex_outbox@BILLING_URL -- npm test`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.takeArguments(cmd, args); err != nil {
@@ -188,7 +189,7 @@ func (o *devOptions) takeArguments(cmd *cobra.Command, args []string) error {
 	o.specs = append(o.specs, args...)
 	switch {
 	case dash < 0:
-		return o.suite.CheckUnused()
+		return o.suite.CheckUnused(cmd)
 	case len(o.suite.Command) == 0:
 		return cli.Usagef("give a command after --")
 	case o.demo || o.demoFor > 0 || o.dataDir != "":

@@ -16,6 +16,12 @@ func (o *Options) writeJUnit(result resultJSON) error {
 	var cases []cli.JUnitCase
 	for _, f := range findings {
 		c := cli.JUnitCase{Class: strings.TrimRight("spex."+f.Namespace+"."+f.Spec, "."), Name: f.Name, Message: f.Text}
+		if f.Known {
+			c.Message = "Known: " + c.Message
+		}
+		if f.ID != "" {
+			c.Message += " [id " + f.ID + "]"
+		}
 		switch {
 		case f.Fails:
 			c.Result = cli.JUnitFailed

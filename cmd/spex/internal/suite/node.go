@@ -80,8 +80,8 @@ type standing struct {
 // awaited names the deadline of a rule, or the timeout of a state.
 type awaited struct{ spec, name string }
 
-// read returns the standing of every namespace, since tests may make their own.
-func (n Node) read(ctx context.Context, a *cli.App) ([]standing, error) {
+// read returns the standing of every namespace, since tests may make their own. It marks the known ids first.
+func (n Node) read(ctx context.Context, a *cli.App, known []string) ([]standing, error) {
 	c, err := n.Dial(ctx, a.Namespace())
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (n Node) read(ctx context.Context, a *cli.App) ([]standing, error) {
 	names := cli.MapSlice(namespaces.GetNamespaces(), (*spexv1.NamespaceInfo).GetName)
 	var all []standing
 	for _, name := range append(names, namespaces.GetWithoutSpecs()...) {
-		s, err := n.readNamespace(ctx, a.InNamespace(name))
+		s, err := n.readNamespace(ctx, a.InNamespace(name), known)
 		if err != nil {
 			return nil, err
 		}
@@ -107,7 +107,7 @@ func (n Node) read(ctx context.Context, a *cli.App) ([]standing, error) {
 }
 
 // readNamespace does not wait for findings to settle: the command has ended, so no late step can come.
-func (n Node) readNamespace(ctx context.Context, a *cli.App) (standing, error) {
+func (n Node) readNamespace(ctx context.Context, a *cli.App, known []string) (standing, error) {
 	s := standing{namespace: a.Namespace(), open: map[awaited][]string{}}
 	c, err := n.Dial(ctx, s.namespace)
 	if err != nil {
@@ -129,6 +129,14 @@ func (n Node) readNamespace(ctx context.Context, a *cli.App) (standing, error) {
 			}
 			s.open[key] = append(s.open[key], in.GetId())
 		}
+	}
+	s.list, err = FinalList(ctx, a, c)
+	mark := triage.KnownRequest(s.list, known, "--known")
+	if err != nil || mark == nil {
+		return s, err
+	}
+	if _, err := c.MarkDeviations(ctx, mark); err != nil {
+		return s, err
 	}
 	s.list, err = FinalList(ctx, a, c)
 	return s, err

@@ -116,9 +116,9 @@ func startRelay(ctx context.Context, a *cli.App, node Node, place string) (*rela
 	return r, nil
 }
 
-// read is Node.read once the relays work. The node hears late of an outage, as while the command made its database anew, and then
+// read calls readNode once the relays work. The node hears late of an outage, as while the command made its database anew, and then
 // does not wait for that outbox. So read tries a second time if such news has come in between.
-func (all relays) read(ctx context.Context, a *cli.App, node Node) (standings []standing, err error) {
+func (all relays) read(ctx context.Context, readNode func() ([]standing, error)) (standings []standing, err error) {
 	for range 2 {
 		var withdrawn, complaints int64
 		for _, r := range all {
@@ -127,7 +127,7 @@ func (all relays) read(ctx context.Context, a *cli.App, node Node) (standings []
 			}
 			withdrawn += r.withdrawn.Load()
 		}
-		standings, err = node.read(ctx, a)
+		standings, err = readNode()
 		for _, r := range all {
 			complaints += r.complaints.Load()
 		}

@@ -41,6 +41,9 @@ type findingJSON struct {
 	Text      string `json:"text"`      // the details
 	Fails     bool   `json:"fails"`     // whether it fails the run
 
+	ID    string `json:"id,omitempty"`    // for --known
+	Known bool   `json:"known,omitempty"` // whether it is known
+
 	RuleTitle string `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
 
 	Possible *view.PossibleJSON `json:"possible,omitempty"` // only for a possible deviation, whose `kind` is `unchecked`
@@ -69,42 +72,46 @@ func (r resultJSON) verdict() error {
 	case 1:
 		return cli.AnswerNo("not passed: %s", failing[0].Text)
 	}
-	return cli.AnswerNo("not passed, for %d reasons. The first: %s", len(failing), failing[0].Text)
+	// A deviation, or that nothing was checked, says more than the other lines.
+	first := max(0, slices.IndexFunc(failing, func(f findingJSON) bool { return f.Kind == kindDeviation || f.Namespace == "" }))
+	return cli.AnswerNo("not passed, for %d reasons. The first: %s", len(failing), failing[first].Text)
 }
 
-// scope is what the gates of a run are about. A rule that never ran only says that the tests lack a case.
+// scope is what the gate of a run is about.
 var scope = triage.Scope{
-	Tests: true, Notes: []string{triage.RuleNeverRan},
-	NoTransition: "nothing was checked (beginnings do not count): report steps to SPEX_URL or SPEX_ADDR, for a --spec with 'model: specification'",
+	Tests:        true,
+	NoTransition: "nothing was checked (beginnings and learned steps do not count): report steps to SPEX_URL or SPEX_ADDR, for a --spec",
 }
 
 // nothingInOutbox takes the place of scope.NoTransition with --outbox.
-const nothingInOutbox = "nothing was checked (beginnings do not count): commit steps to the outbox, for a --spec with 'model: specification'"
+const nothingInOutbox = "nothing was checked (beginnings and learned steps do not count): commit steps to the outbox, for a --spec"
 
-// judge returns the lines of the result.
-func (o *Options) judge(all []standing) (findings []findingJSON) {
-	lists := cli.MapSlice(all, func(s standing) *spexv1.ListDeviationsResponse { return s.list })
-	reasons := triage.Decide(triage.Gates(o.gates), scope, lists...)
+// findings returns the lines of the result.
+func (o *Options) findings(all []standing, reasons triage.Reasons) (findings []findingJSON) {
 	checked := false
 	for _, s := range all {
-		add := func(kind, spec, name, text string, fails bool) {
-			findings = append(findings, findingJSON{Kind: kind, Namespace: s.namespace, Spec: spec, Name: name, Text: text, Fails: fails})
-		}
 		for _, d := range s.list.GetList() {
-			text := fmt.Sprintf("%s (%d in all, last by %q)", cmp.Or(d.GetExplanation(), d.GetTitle()), d.GetCount(), d.GetLastInstance())
-			add(kindDeviation, d.GetSpec(), d.GetTitle(), text, reasons.HasDeviation(d))
-			findings[len(findings)-1].RuleTitle = d.GetRuleTitle()
+			findings = append(findings, findingJSON{
+				Kind: kindDeviation, Namespace: s.namespace, Spec: d.GetSpec(), Name: d.GetTitle(), RuleTitle: d.GetRuleTitle(),
+				Text: fmt.Sprintf("%s (%d in all, last by %q)", cmp.Or(d.GetExplanation(), d.GetTitle()), d.GetCount(), d.GetLastInstance()),
+				ID:   d.GetId(), Known: d.GetState() == triage.Known, Fails: reasons.HasDeviation(d),
+			})
 		}
-		for _, b := range s.list.GetBlindSpots() {
-			name := strings.TrimSpace(b.GetKind() + " " + cmp.Or(b.GetRule(), b.GetReason()))
-			add(kindUnchecked, b.GetSpec(), name, b.GetText(), reasons.HasBlindSpot(b))
-			if view.IsPossible(b) {
-				findings[len(findings)-1].asPossible(b)
+		for _, b := range triage.AllBlindSpots(s.list) {
+			f := findingJSON{
+				Kind: kindUnchecked, Namespace: s.namespace, Spec: b.GetSpec(), Name: strings.TrimSpace(b.GetKind() + " " + cmp.Or(b.GetRule(), b.GetReason())),
+				Text: b.GetText(), ID: b.GetId(), Known: b.GetState() == triage.Known, Fails: reasons.HasBlindSpot(b),
 			}
+			if view.IsPossible(b) {
+				f.asPossible(b)
+			}
+			findings = append(findings, f)
 		}
 		for _, c := range scope.Checked(s.list) {
 			checked = true
-			add(kindChecked, c.GetSpec(), "steps were checked", cli.Plural(c.GetSteps(), "step"), false)
+			findings = append(findings, findingJSON{
+				Kind: kindChecked, Namespace: s.namespace, Spec: c.GetSpec(), Name: "steps were checked", Text: cli.Plural(c.GetSteps(), "step"),
+			})
 		}
 		findings = append(findings, o.openDeadlines(s)...)
 	}
@@ -147,12 +154,13 @@ func (o *Options) drawing(all []standing) func(io.Writer, cli.Painter) {
 			list.BlindSpots = slices.DeleteFunc(list.BlindSpots, scope.IsNote)
 			view.DrawDeviations(w, p, list, view.ListStyle{ShowSpec: true, Final: true})
 			for _, b := range s.list.GetBlindSpots() {
-				if scope.IsNote(b) {
+				switch {
+				case !scope.IsNote(b):
+				case b.GetRule() != "":
 					cli.Printf(w, "Note: %s: no test has decided the rule %q\n", b.GetSpec(), b.GetRule())
+				default:
+					cli.Printf(w, "Note: %s: no test has taken a step\n", b.GetSpec())
 				}
-			}
-			if n := s.list.GetSummary().GetPossible(); n > 0 && !o.gates.Unchecked {
-				cli.Printf(w, "Not judged without --fail-on-unchecked: %s\n", cli.Plural(n, "possible deviation"))
 			}
 			for _, open := range o.openDeadlines(s) {
 				cli.Printf(w, "%s: %s\n", label, open.Text)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"syscall"
 	"time"
 
@@ -15,6 +16,8 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/report/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // stopPatience is how long an interrupted command has before it is killed.
@@ -26,6 +29,7 @@ type Options struct {
 	Command []string
 
 	outboxes        []string
+	known           []string
 	junit           string
 	expireDeadlines bool
 	gates           view.Gates
@@ -38,17 +42,20 @@ func (o *Options) Flags(cmd *cobra.Command) {
 	f.StringArrayVar(&o.outboxes, "outbox", nil, "with a command: deliver and delete the steps in this `table` of the database at DATABASE_URL, and wait until it is empty; "+
 		"repeat it for more outboxes, as TABLE@VARIABLE if another variable has the URL")
 	f.BoolVar(&o.expireDeadlines, "expire-deadlines", false, "with a command: count the deadlines and timeouts that are open at its end as missed")
-	f.BoolVar(&o.gates.Deviation, "fail-on-deviation", true, "with a command: exit with status 1 for a deviation, or if nothing was checked")
-	f.BoolVar(&o.gates.Unchecked, "fail-on-unchecked", false, "with a command: exit with status 1 for a possible deviation, or if anything else was not checked, except for a rule whose case did not come up")
+	f.StringSliceVar(&o.known, "known", nil, "with a command: the `ids` of deviations and of entries under NOT CHECKED that are known, and do not fail")
+	o.gates = view.Gates(triage.WholeGate())
+	o.gates.Flags(cmd)
 }
 
 // CheckUnused returns an error if a flag is given that needs a command.
-func (o *Options) CheckUnused() error {
+func (o *Options) CheckUnused(cmd *cobra.Command) error {
 	if len(o.outboxes) > 0 {
 		return cli.Usagef("--outbox needs a command: add one after --, or run 'spex ingest --outbox' beside spex dev")
 	}
-	if o.junit != "" || o.expireDeadlines || o.gates.Unchecked {
-		return cli.Usagef("--junit, --expire-deadlines and --fail-on-unchecked need a command: add one after --")
+	for _, name := range []string{"junit", "expire-deadlines", "known", "fail-on-unchecked"} {
+		if cmd.Flags().Changed(name) {
+			return cli.Usagef("--%s needs a command: add one after --", name)
+		}
 	}
 	return nil
 }
@@ -108,14 +115,22 @@ func (o *Options) report(ctx context.Context, a *cli.App, node Node, status int,
 	if err := node.sendQueued(ctx); err != nil {
 		return fmt.Errorf("send the steps that the command has left in its queue: %w", err)
 	}
-	all, err := relays.read(ctx, a, node)
+	all, err := relays.read(ctx, func() ([]standing, error) { return node.read(ctx, a, o.known) })
 	if err != nil {
 		return fmt.Errorf("read the deviations: %w", err)
 	}
-	result := resultJSON{Status: status, Findings: o.judge(all)}
+	lists := cli.MapSlice(all, func(s standing) *spexv1.ListDeviationsResponse { return s.list })
+	reasons := triage.Decide(triage.Gates(o.gates), scope, lists...)
+	result := resultJSON{Status: status, Findings: o.findings(all, reasons)}
 	if err := errors.Join(a.Emit(result, o.drawing(all)), o.writeJUnit(result)); err != nil {
 		return err
 	}
 	relays.noteIdle(a)
+	if ids := triage.Unmatched(o.known, lists...); len(ids) > 0 {
+		a.Notef("This run has nothing that can be known under --known %s.", strings.Join(ids, ","))
+	}
+	if id := reasons.IDToKnow(); id != "" && reasons.Idle() == "" {
+		a.Notef("If an entry may stay, name its id, as in --known %s.", id)
+	}
 	return result.verdict()
 }
