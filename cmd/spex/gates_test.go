@@ -143,8 +143,9 @@ steps:
 			_ = json.NewEncoder(w).Encode(map[string]any{"faults": []string{"kill"}, "limit_ns": time.Hour, "sees": true, "process": "1"})
 		}))
 		defer agent.Close()
+		other := map[string]string{"--fail-on-deviation": "--fail-on-unchecked=false", "--fail-on-unchecked": "--fail-on-deviation=false"}
 		return r.sh.run(r.t, "drill", "--no-load", "--agent", "scales="+agent.URL, "--token-file", r.file("token", strings.Repeat("t", 40)),
-			"--faults=kill", "--count=1", "--hold=1ms", "--settle=1ms", r.gate)
+			"--faults=kill", "--count=1", "--hold=1ms", "--settle=1ms", r.gate, other[r.gate])
 	},
 	"dev": func(r gateRun) int {
 		other := map[string]string{"--fail-on-deviation": "--fail-on-unchecked=false", "--fail-on-unchecked": "--fail-on-deviation=false"}

@@ -61,7 +61,7 @@ func runDrill(ctx context.Context, args []string) error {
 	if i := slices.Index(args, "--no-failover"); i >= 0 {
 		args, agents = slices.Delete(args, i, i+1), agents[:2]
 	}
-	drill := []string{"drill", "--no-load", "--faults", "kill", "--fail-on-deviation", "--fail-on-unchecked"}
+	drill := []string{"drill", "--no-load", "--faults", "kill"}
 	for _, agent := range agents {
 		command := append([]string{"drill", "agent", "--listen", "127.0.0.1:0"}, agent[1:]...)
 		url, err := s.start(ctx, `ready on (\S+) for`, "spex", command...)

@@ -116,13 +116,11 @@ type Deviations struct {
 	Checked []string
 }
 
-// InFaults counts the deviations in the windows of faults; 0 if d is nil.
-func (d *Deviations) InFaults() int {
-	n := 0
-	if d != nil {
-		for _, f := range d.ByFault {
-			n += f.Count
-		}
+// Count counts the deviations of the whole drill.
+func (d *Deviations) Count() int {
+	n := d.Outside.Count
+	for _, f := range d.ByFault {
+		n += f.Count
 	}
 	return n
 }

@@ -173,9 +173,6 @@ func (r *Report) WriteText(w io.Writer) error {
 		}
 		fmt.Fprintf(&b, "%s: %d checks, %d instances linearized (the slowest in %s).\n",
 			result, len(r.Checks), r.Linearized, rounded(r.Slowest))
-		if r.Deviations.InFaults() > 0 {
-			b.WriteString("That is about Spex. YOUR INSTANCES DEVIATED during the faults or after them: see above.\n")
-		}
 	} else {
 		fmt.Fprintf(&b, "PROMISES ARE BROKEN by Spex: %s, seen by %s.\n", wording.Count(len(r.Violations), "case"), strings.Join(r.Broken(), ", "))
 	}

@@ -35,13 +35,6 @@ func (w *Windows) Tell(f Fault) {
 	w.windows[len(w.windows)-1].fault = f
 }
 
-// Covers reports whether a time lies in the window of a fault.
-func (w *Windows) Covers(at time.Duration) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.windowAt(at) != nil
-}
-
 // windowAt returns the window in which a time lies, or nil.
 func (w *Windows) windowAt(at time.Duration) *window {
 	for _, in := range slices.Backward(w.windows) {

@@ -40,7 +40,7 @@ func TestAdjoiningWindows(t *testing.T) {
 		w.Add(d)
 		got := w.Sorted(faults)
 		under := slices.IndexFunc(got.ByFault, func(f Found) bool { return f.Count > 0 })
-		if under != c.under || got.InFaults()+got.Outside.Count != 1 || w.Covers(d.At) != (under != outside) {
+		if under != c.under || got.Count() != 1 {
 			t.Errorf("%s: %+v, want it under %d", name, got, c.under)
 		}
 		later := r.LaterFaults(d, c.under)

@@ -180,10 +180,10 @@ func (k *kubernetes) start(name, args string) {
 	k.must("kubectl apply -f - <<'END'\n" + fmt.Sprintf(pod, name, strings.ReplaceAll(args, " ", ", ")) + "END")
 }
 
-// end waits until a pod has ended well, and returns what it printed.
+// end waits until a pod has failed, as an interrupted drill does, and returns what it printed.
 func (k *kubernetes) end(name string) string {
 	k.t.Helper()
-	k.must("kubectl wait pod/" + name + " --for=jsonpath='{.status.phase}'=Succeeded --timeout 150s")
+	k.must("kubectl wait pod/" + name + " --for=jsonpath='{.status.phase}'=Failed --timeout 150s")
 	return k.must("kubectl logs " + name)
 }
 
@@ -229,17 +229,17 @@ func (k *kubernetes) drill() func() {
 		}
 		out := k.end("drill")
 		var report struct {
-			OK         bool
+			Violations []any
 			Incomplete any
 			DurationMs float64 `json:"duration_ms"`
 			MaxMs      float64 `json:"max_ms"`
 			Counts     struct{ Acknowledged, Unknown, Unresolved int }
 		}
-		if err := json.Unmarshal([]byte(out[max(0, strings.Index(out, "\n{")):]), &report); err != nil {
+		if err := json.NewDecoder(strings.NewReader(out[max(0, strings.Index(out, "\n{")):])).Decode(&report); err != nil {
 			k.t.Fatalf("%v in\n%s", err, out)
 		}
 		k.t.Logf("%+v", report)
-		if !report.OK || report.Counts.Acknowledged < 1000 || report.Counts.Unknown > 0 {
+		if len(report.Violations) > 0 || report.Incomplete != "the drill was interrupted" || report.Counts.Acknowledged < 1000 || report.Counts.Unknown > 0 {
 			k.t.Errorf("the drill did not go well:\n%s", out)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"html"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,7 +15,7 @@ import (
 )
 
 // startCommandAgent starts a server with the specification "job", which gets a time limit, and an agent without a process. Each fault
-// runs the shell command breaks, and is undone by a job that begins and finishes. It returns the arguments of a drill with both gates.
+// runs the shell command breaks, and is undone by a job that begins and finishes. It returns the arguments of a drill.
 func startCommandAgent(t *testing.T, limit, breaks string) (*servers, []string) {
 	t.Helper()
 	s := startServers(t, 1, "--shards", "2")
@@ -40,7 +41,6 @@ func startCommandAgent(t *testing.T, limit, breaks string) (*servers, []string) 
 	s.awaitReady(agent, 30*time.Second)
 	return s, []string{
 		"drill", "--agent", "store=http://" + listen, "--token-file", token, "--faults", "kill", "--hold", "100ms", "--settle", "1s",
-		"--fail-on-deviation", "--fail-on-unchecked",
 	}
 }
 
@@ -82,19 +82,93 @@ func TestDrillBlamesTheFaultThatLostAJob(t *testing.T) {
 	}
 }
 
+// Each fault leaves a job waiting.
 func TestDrillDoesNotWaitForDays(t *testing.T) {
 	t.Parallel()
 	s, args := startCommandAgent(t, "timeouts: {waiting: 2d}", `"$SPEX" instance init job slow-$$`)
-	args = append(args, "--no-load", "--count", "1")
-	r := s.startSpex(args...).wait()
-	lines := strings.Split(strings.TrimSpace(r.stdout), "\n")
-	says := strings.HasPrefix(lines[len(lines)-1], "NOT EVERYTHING WAS JUDGED: 1 deadline or timeout")
-	if r.code != 0 || !says || strings.Contains(r.stderr, "that a fault may affect") {
-		t.Errorf("exit status %d\n%s%s", r.code, r.stdout, r.stderr)
+	drill := func(code int, want string, flags ...string) result {
+		t.Helper()
+		r := s.startSpex(slices.Concat(args, []string{"--no-load", "--count", "1", "--patience", "5s"}, flags)...).wait()
+		if r.code != code || !strings.Contains(r.stdout, want) || code != 0 && strings.Contains(r.stdout, "\nPASSED") {
+			t.Fatalf("with %q: exit status %d, want %d and %q\n%s%s", flags, r.code, code, want, r.stdout, r.stderr)
+		}
+		return r
 	}
-	r = s.startSpex(append(slices.Clone(args), "--expire-deadlines")...).wait()
-	if r.code != 1 || !strings.Contains(r.stdout, "COUNTED AS MISSED: default/job: 2 deadlines") {
-		t.Errorf("with --expire-deadlines: exit status %d\n%s%s", r.code, r.stdout, r.stderr)
+	apply := func(limits string) {
+		file := filepath.Join(s.dir, "job.yaml")
+		text := "name: job\nmodel: specification\ntransitions: [[waiting, finish, done]]\n" + limits
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s.spex("spec", "apply", file)
+	}
+	r := drill(1, "--patience to wait, or --expire-deadlines")
+	s.spex("deviations", "--fail-on-deviation") // the entry is only the drill's
+	mark := regexp.MustCompile(`spex (deviations mark known \w+ .*) --note`).FindStringSubmatch(r.stdout)
+	if mark == nil {
+		t.Fatalf("the report has no command:\n%s", r.stdout)
+	}
+	s.spex(append(strings.Fields(mark[1]), "--note", "days")...)
+	if r := drill(0, "has not waited for the deadlines and timeouts that are marked known"); strings.Contains(r.stderr, "that a fault may affect") {
+		t.Errorf("it has waited:\n%s", r.stderr)
+	}
+	drill(1, "COUNTED AS MISSED: default/job: 3 deadlines", "--expire-deadlines")
+
+	apply("timeouts: {waiting: 2d}\nrules: [{name: ends, action: __initialisation__, expect: [finish], within: 3d}]")
+	drill(1, `rule "ends" of "slow-`)
+	apply("timeouts: {waiting: 3s}")
+	drill(1, "NOT PASSED: your instances had")
+}
+
+// The deadline is far away, but the job is finished while the drill waits.
+func TestDrillWaitsUntilADeadlineIsMetOrAnInterrupt(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name, mode string
+		code       int
+	}{{"met", "--no-load", 0}, {"met with load", "--groups=1", 0}, {"interrupted", "--no-load", 3}, {"interrupted with load", "--groups=1", 3}} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			s, args := startCommandAgent(t, "timeouts: {waiting: 2d}", `"$SPEX" instance init job slow`)
+			drill := startDrillUntil(t, s, "that a fault may affect", append(args, c.mode, "--count", "1", "-o", "json"))
+			if c.code == 0 {
+				s.spex("instance", "transition", "slow", "finish")
+			} else if err := drill.cmd.Process.Signal(os.Interrupt); err != nil {
+				t.Fatal(err)
+			}
+			if r := drill.wait(); r.code != c.code || decode[drillReport](t, r.stdout).OK != (c.code == 0) {
+				t.Errorf("exit status %d\n%s", r.code, r.stdout)
+			}
+		})
+	}
+}
+
+// startDrillUntil starts a drill, and returns when it has said something on stderr.
+func startDrillUntil(t *testing.T, s *servers, words string, args []string) *command {
+	t.Helper()
+	log := filepath.Join(s.dir, "drill.log")
+	env := []string{"LOG=" + log, "SPEX_ADDR=" + s.nodes[0].client}
+	drill := startCommand(t, "/bin/sh", env, append([]string{"-c", `exec "$@" 2>"$LOG"`, "sh", binary}, args...)...)
+	waitUntil(t, "the words "+words, time.Minute, func() bool {
+		said, _ := os.ReadFile(log)
+		return strings.Contains(string(said), words)
+	})
+	return drill
+}
+
+// A drill that breaks no service judges the user's instances only if they take steps.
+func TestDrillOfSpexAloneIgnoresIdleSpecifications(t *testing.T) {
+	t.Parallel()
+	s, _ := startCommandAgent(t, "timeouts: {waiting: 2d}", "true")
+	s.spex("instance", "init", "job", "old")
+	s.startSpex("instance", "transition", "old", "vanish").wait()
+	s.startSpex("instance", "transition", "nobody", "finish").wait()
+	args := []string{"drill", "--duration", "2s", "--groups", "1"}
+	if out := s.spex(args...); !strings.Contains(out, "only about Spex") {
+		t.Error(out)
+	}
+	if r := s.startSpex(append(args, "--fail-on-deviation")...).wait(); r.code != 1 {
+		t.Errorf("with the flag: exit status %d\n%s", r.code, r.stdout)
 	}
 }
 
@@ -119,14 +193,7 @@ func TestDrillCountsWhatComesWhileItEnds(t *testing.T) {
 	known := decode[[]struct{ ID string }](t, s.spex("deviations", "-o", "json"))
 	s.spex("deviations", "mark", "known", known[0].ID, "--owner", "jobs", "--note", "noise")
 
-	log := filepath.Join(s.dir, "drill.log")
-	shell := []string{"-c", `exec "$@" 2>"$LOG"`, "sh", binary}
-	env := []string{"LOG=" + log, "SPEX_ADDR=" + s.nodes[0].client}
-	drill := startCommand(t, "/bin/sh", env, slices.Concat(shell, args, []string{"--no-load", "--count", "1"})...)
-	waitUntil(t, "the wait for late steps", time.Minute, func() bool {
-		said, _ := os.ReadFile(log)
-		return strings.Contains(string(said), "waiting for late steps")
-	})
+	drill := startDrillUntil(t, s, "waiting for late steps", append(args, "--no-load", "--count", "1"))
 	s.startSpex("instance", "transition", "new", "vanish").wait()
 	r := drill.wait()
 	if r.code != 1 || !strings.Contains(r.stdout, "NOT PASSED: your instances had 1 deviation") {

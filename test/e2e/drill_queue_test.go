@@ -208,7 +208,7 @@ func TestQueueExampleFailovers(t *testing.T) {
 	t.Logf("of %d jobs, %d were lost and %d doubled", len(jobs), lost, doubled)
 }
 
-// TestQueueExampleKills: kills of workers alone pass both gates.
+// TestQueueExampleKills: kills of workers alone pass.
 func TestQueueExampleKills(t *testing.T) {
 	if r := startQueueExample(t, "--no-failover", "--count", "4").finish(t); r.code != 0 || !strings.Contains(r.stdout, "\nPASSED") {
 		t.Errorf("exit status %d\n%s%s", r.code, r.stdout, r.stderr)

@@ -127,14 +127,14 @@ func TestDrillService(t *testing.T) {
 
 	r := s.startSpex("drill", "--agent", "payment=http://"+listen, "--token-file", token, "--count", "2",
 		"--hold", (unconfirmed + time.Second).String(), "--settle", "2s", "--groups", "2", "-o", "json").wait()
-	if r.code != 0 {
+	if r.code != 1 {
 		t.Fatalf("exit status %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
 	if changes := s.spex("changes"); !strings.Contains(changes, "spex-drill") {
 		t.Errorf("the audit log lacks the drill with load:\n%s", changes)
 	}
 	report := decode[drillReport](t, r.stdout)
-	if !report.OK || report.Incomplete != nil || report.Missing != nil || len(report.Faults) != 2 || report.Outside == nil || report.Outside.Count != 0 {
+	if report.OK || len(report.Violations) > 0 || report.Incomplete != nil || report.Missing != nil || len(report.Faults) != 2 || report.Outside == nil || report.Outside.Count != 0 {
 		t.Fatalf("%s", r.stdout)
 	}
 	for i, want := range []struct{ kind, proof string }{

@@ -79,6 +79,11 @@ type drillOutage struct {
 	Max    float64 `json:"max_ms"`
 }
 
+// onlyInterrupted reports whether nothing but an interrupt has kept the drill from passing.
+func (r *drillReport) onlyInterrupted() bool {
+	return !r.OK && len(r.Violations) == 0 && r.Incomplete != nil && *r.Incomplete == "the drill was interrupted"
+}
+
 // checkHeld checks that the drill caused and ended exactly these kinds of faults and found no
 // violation, and that its numbers are consistent.
 func (r *drillReport) checkHeld(t *testing.T, kinds ...drill.FaultKind) {
@@ -135,7 +140,7 @@ func TestDrillDev(t *testing.T) {
 	}
 }
 
-// TestDrillIsInterrupted: Ctrl-C ends a drill, which then stops its nodes and reports. A terminal
+// TestDrillIsInterrupted: Ctrl-C ends a drill, which then stops its nodes, reports, and has not passed. A terminal
 // sends the signal to all processes of the foreground group, but it must not end the nodes
 // directly.
 func TestDrillIsInterrupted(t *testing.T) {
@@ -164,10 +169,10 @@ func TestDrillIsInterrupted(t *testing.T) {
 	if err := syscall.Kill(-cmd.Process.Pid, syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
-	if err := cmd.Wait(); err != nil {
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 3 {
 		t.Fatalf("%v\n%s%s", err, stdout.String(), said())
 	}
-	if report := decode[drillReport](t, stdout.String()); !report.OK || len(report.Faults) < 2 || report.Counts.Acknowledged == 0 {
+	if report := decode[drillReport](t, stdout.String()); !report.onlyInterrupted() || len(report.Faults) < 2 || report.Counts.Acknowledged == 0 {
 		t.Errorf("%s", stdout.String())
 	}
 }

@@ -54,7 +54,7 @@ func (s *outboxScene) drillShop(withBug bool) result {
 	s.await("the first order", func() bool { return s.instance("0").GetState() == "shipped" })
 
 	args := []string{
-		"drill", "--no-load", "--fail-on-unchecked", "-o", "json",
+		"drill", "--no-load", "-o", "json",
 		"--faults", "kill", "--count", fmt.Sprint(kills), "--hold", "100ms", "--settle", "500ms",
 	}
 	for _, agent := range agents {

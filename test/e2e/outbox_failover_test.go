@@ -154,7 +154,7 @@ func (f *failoverDrill) checkReport(r result) {
 	for _, fault := range report.Faults {
 		reported += fault.Deviations.Count
 	}
-	if want := len(f.paidTwice); reported != want || r.code != min(want, 1) {
+	if want := len(f.paidTwice); reported != want || r.code != 1 { // lost commits fail the drill too
 		f.Errorf("exit status %d and %d deviations, for %d double payments\n%s%s", r.code, reported, want, r.stdout, r.stderr)
 	}
 }

@@ -96,16 +96,16 @@ func restartUnderDrill(s *servers, nd *node, program string, underLoad func(func
 	t := s.t
 	t.Helper()
 	history := filepath.Join(s.dir, "history.json")
-	running := startOpenDrill(s, binary, "--groups", "2", "--history", history)
+	running := startOpenDrill(s, binary, "--groups", "2", "--history", history, "--fail-on-deviation=false")
 	underLoad(func() {
 		s.replaceProgram(nd, program)
 		running.awaitSteps()
 	})
 	r := running.endBy(os.Interrupt)
-	if r.code != 0 {
+	if r.code != 3 {
 		t.Fatalf("a drill during the restart of %s: exit status %d\n%s%s", nd.name, r.code, r.stdout, r.stderr)
 	}
-	if report := decode[drillReport](t, r.stdout); !report.OK || report.Counts.Acknowledged < 100 {
+	if report := decode[drillReport](t, r.stdout); !report.onlyInterrupted() || report.Counts.Acknowledged < 100 {
 		t.Errorf("a drill during the restart of %s: %+v", nd.name, report)
 	}
 	if failed := unanswered(t, history, nd.client); len(failed) > 0 {

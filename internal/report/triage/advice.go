@@ -120,6 +120,12 @@ var guides = map[string]guide{
 		title: "late steps may still change the result", clause: "new findings have not settled",
 		advice: "Try again in a moment.", more: "Spex waits for late steps for at most 5 minutes.",
 	},
+	NotAwaited: {
+		task: taskWait, group: groupWait, marks: conditionMarks,
+		title: "a drill cannot wait for a deadline or timeout", clause: "deadlines or timeouts outlast a drill",
+		advice: "Give the drill a longer --patience to wait, or --expire-deadlines to count what is open as missed.",
+		more:   "If it takes days, mark this known. A deadline that is missed is still a deviation.",
+	},
 	ShardSilent: {
 		task: taskWait, group: groupCluster, unit: "shard",
 		title: "shards did not respond", clause: "{amount} did not respond",

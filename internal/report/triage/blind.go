@@ -54,6 +54,7 @@ const (
 	LostCommit     = "lost_commit"
 	Restored       = "restored"
 	Unsettled      = "unsettled"
+	NotAwaited     = "not_awaited" // in a drill
 	Adoption       = ledger.AsAdoption
 	Unseen         = ledger.AsUnseen
 )

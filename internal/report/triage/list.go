@@ -83,6 +83,7 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 	resp.Periods, resp.Checked = req.GetPeriods(), f.sumChecked()
 	list := slices.DeleteFunc(f.deviations(resp.Checked, req, now), func(d *spexv1.DeviationInfo) bool { return !asked(req, d) || !inTime(req, d) })
 	f.addBlindSpots(resp, req, append(f.blindSpots(resp, req, now), f.unsettledSpots(resp.Checked, req, list, now)...), now)
+	f.addNotAwaited(resp, req, now)
 	resp.Accounts = sumAccounts(f.Accounts)
 	resp.Summary = f.summary(resp, req, list)
 	f.addRollouts(resp, now)

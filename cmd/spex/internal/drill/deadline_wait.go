@@ -5,15 +5,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/drill"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/text/safetext"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // searchPause is the shortest time between two searches for open deadlines.
@@ -21,39 +24,42 @@ const searchPause = 250 * time.Millisecond
 
 // deadlineResult is what a drill says about the deadlines and timeouts that are open at its end.
 type deadlineResult struct {
-	// waited is set if the drill has waited for some.
-	waited bool
+	// waited is set if the drill has waited for some, and open if some are open that no fault spans.
+	waited, open bool
 	// lines are for the report, at most two for each specification.
 	lines []string
-	// notJudged has the reasons why a fault may have lost something unnoticed.
-	notJudged []string
+	// entries say under NOT CHECKED where a fault may have lost something unnoticed.
+	entries map[specName][]*spexv1.BlindSpot
 	// expired is why --expire-deadlines fails the drill, and failed why the search did not work.
 	expired, failed error
 }
 
 // newDeadlineWait returns the wait for the deadlines and timeouts that were open during a fault: only they show what a fault has lost.
-// It returns nil if there is nothing to search. A drill that is only about Spex searches, but does not wait.
+// It returns nil if there is nothing to search. A drill that is only about Spex so far searches, but does not wait.
 func (d *drillWatch) newDeadlineWait(ctx context.Context, a *cli.App, f *drillFlags, faults []drill.Fault) *deadlineWait {
 	if d.before == nil || len(faults) == 0 && !f.expireDeadlines {
 		return nil
 	}
 	list, err := readStanding(ctx, d.options, d.only)
-	if err != nil || list == nil {
+	if err != nil {
 		list = d.before // gates reports the error if it lasts
 	}
 	began := d.elapsed()
 	search := &deadlineSearch{
 		faults: faults, undone: began, began: began, giveUp: began, expire: f.expireDeadlines, at: d.at, limits: d.limits,
+		excused: func(key specName, limit triage.TimeLimit) bool {
+			return !f.gate.Unchecked || list.knows(key, limit.NotAwaited(key.name))
+		},
 	}
 	if len(faults) > 0 {
 		search.undone = faults[len(faults)-1].End
 	}
-	if len(faults) > 0 && f.isAboutInstances(faults) {
+	if len(faults) > 0 && d.isAboutInstances(list) {
 		search.giveUp += f.patience
 	}
 	return &deadlineWait{
 		search: func() ([]openDeadlines, error) { return search.all(ctx, d.options, list.specs) },
-		now:    d.elapsed, began: began, giveUp: search.giveUp, expire: search.expire, say: a.Notef,
+		now:    d.elapsed, giveUp: search.giveUp, expire: search.expire, say: a.Notef,
 	}
 }
 
@@ -61,10 +67,10 @@ func (d *drillWatch) newDeadlineWait(ctx context.Context, a *cli.App, f *drillFl
 type deadlineWait struct {
 	search func() ([]openDeadlines, error)
 	now    func() time.Duration
-	// began and giveUp are when the wait begins, and when it ends at the latest. They are equal if the drill does not wait.
-	began, giveUp time.Duration
-	expire        bool
-	say           func(format string, args ...any)
+	// giveUp is when the wait ends at the latest.
+	giveUp time.Duration
+	expire bool
+	say    func(format string, args ...any)
 }
 
 // run ends at the time giveUp at the latest, or when ctx ends.
@@ -94,69 +100,59 @@ func (w deadlineWait) run(ctx context.Context) deadlineResult {
 
 // announce says what the drill waits for.
 func (w deadlineWait) announce(open openDeadlines) {
-	last := open.awaited
-	what := fmt.Sprintf("the timeout of %q", last.instance)
-	if last.rule != "" {
-		what = fmt.Sprintf("the rule %q of %q", last.rule, last.instance)
-	}
-	w.say("drill: %s/%s: waiting for %s that a fault may affect. The last, %s, %s",
-		open.spec.namespace, open.spec.name, countDeadlines(last.count, "", ""), what, w.fallsDue(last))
+	w.say("drill: %s: waiting for %s that a fault may affect. %s", open.spec.String(), countDeadlines(open.awaited.count, "", ""), w.last(open.awaited))
 }
 
 // conclude describes what is still open.
 func (w deadlineWait) conclude(found []openDeadlines) (r deadlineResult) {
-	var inFault deadlineCount
+	r.entries = map[specName][]*spexv1.BlindSpot{}
 	for _, open := range found {
-		name := open.spec.namespace + "/" + open.spec.name
 		if open.expired.count > 0 {
-			count := cli.Plural(open.expired.count, "deadline")
-			missed := fmt.Sprintf("%s: %s still open, for example of %q", name, count, open.expired.instance)
+			missed := fmt.Sprintf("%s: %s still open, for example of %q", open.spec, cli.Plural(open.expired.count, "deadline"), open.expired.instance)
 			r.lines = append(r.lines, "COUNTED AS MISSED: "+missed)
 			r.expired = cli.AnswerNo("%s", missed)
 		}
-		if open.cutShort {
-			r.notJudged = append(r.notJudged, fmt.Sprintf("only %d instances of %s were searched for open deadlines", open.searched, name))
-		}
-		if open.cutShort && w.expire {
-			short := fmt.Errorf("--expire-deadlines searches only %d instances of %s: run the drill in a new namespace", open.searched, name)
+		if len(open.unsearched) > 0 && w.expire {
+			short := fmt.Errorf("--expire-deadlines searches only %d instances of %s: run the drill in a new namespace", open.searched, open.spec)
 			r.expired = cmp.Or(r.expired, short)
 		}
-		if open.cutShort || open.inFault.count+open.others.count > 0 {
-			r.lines = append(r.lines, safetext.Visible("NOT JUDGED: "+name+": "+w.describe(open)))
+		if n := open.others.count; n > 0 {
+			r.open = true
+			r.lines = append(r.lines, safetext.Visible(fmt.Sprintf("%s: %s still open", open.spec, countDeadlines(n, " that no fault spans is", " that no fault spans are"))))
 		}
-		inFault.add(open.inFault)
-	}
-	if inFault.count > 0 {
-		still := countDeadlines(inFault.count, " that was open during a fault is", " that were open during a fault are")
-		r.notJudged = append(r.notJudged, fmt.Sprintf("%s still open, and the last %s", still, w.fallsDue(inFault)))
+		r.entries[open.spec] = w.entries(open)
 	}
 	return r
 }
 
-// describe says what is open in one specification.
-func (w deadlineWait) describe(open openDeadlines) string {
-	text := countDeadlines(open.inFault.count+open.others.count, " is", " are") + " still open"
-	if open.cutShort {
-		text += fmt.Sprintf(" in the %d instances with the latest steps; the others were not searched", open.searched)
+// entries returns what a specification has under NOT CHECKED. Only what falls due after the drill can be marked.
+func (w deadlineWait) entries(open openDeadlines) (list []*spexv1.BlindSpot) {
+	describe := func(c deadlineCount) string {
+		return countDeadlines(c.count, " that was open during a fault is", " that were open during a fault are") + " still open. " + w.last(c)
 	}
-	if open.inFault.count == 0 {
-		return text + ". None was open during a fault"
+	if open.due.count > 0 {
+		list = append(list, &spexv1.BlindSpot{Kind: triage.Due, Text: describe(open.due)})
 	}
-	last := open.inFault
-	text += fmt.Sprintf(". Open during a fault: %d. The last of these, of %q, %s", last.count, last.instance, w.fallsDue(last))
-	if w.began < w.giveUp && w.giveUp < last.lastDue {
-		text += ". To judge it, give a longer --patience"
+	limits := slices.AppendSeq(slices.Clone(open.unsearched), maps.Keys(open.later))
+	slices.SortFunc(limits, func(a, b triage.TimeLimit) int { return cmp.Compare(a.String(), b.String()) })
+	for _, limit := range slices.Compact(limits) {
+		b := limit.NotAwaited(open.spec.name)
+		b.Text = fmt.Sprintf("Only the %d instances with the latest steps were searched, and %s may be open in others.", open.searched, limit)
+		if c := open.later[limit]; c.count > 0 {
+			b.Text = describe(c)
+		}
+		list = append(list, b)
 	}
-	return text
+	return list
 }
 
-// fallsDue says when the last of some deadlines falls due.
-func (w deadlineWait) fallsDue(c deadlineCount) string {
-	left := c.lastDue - w.now()
-	if left <= 0 {
-		return "is due, but not decided yet"
+// last says in a sentence which of some deadlines falls due last, and when.
+func (w deadlineWait) last(c deadlineCount) string {
+	when := "is due, but not decided yet"
+	if left := c.lastDue - w.now(); left > 0 {
+		when = "falls due in " + spec.FormatDuration(left.Truncate(time.Second)+time.Second)
 	}
-	return "falls due in " + spec.FormatDuration(left.Truncate(time.Second)+time.Second)
+	return fmt.Sprintf("The last, %s of %q, %s.", c.limit, c.instance, when)
 }
 
 // countDeadlines returns a number of deadlines or timeouts, with the words that follow for one of them or for several.

@@ -11,14 +11,16 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/drill"
+	"github.com/spexio/spex/internal/report/triage"
 )
 
 func TestTheWaitForDeadlines(t *testing.T) {
 	const never = time.Hour
-	soon := deadlineCount{count: 2, lastDue: 20 * time.Second, instance: "o-1", rule: "ships"}
-	lost := openDeadlines{inFault: soon, awaited: soon}
-	late := openDeadlines{inFault: deadlineCount{count: 1, lastDue: 48*time.Hour - time.Second}}
-	const announcement = `shop/order: waiting for 2 deadlines or timeouts that a fault may affect. The last, the rule "ships" of "o-1"`
+	soon := deadlineCount{count: 2, lastDue: 20 * time.Second, instance: "o-1", limit: triage.TimeLimit{Rule: "ships"}}
+	lost := openDeadlines{due: soon, awaited: soon}
+	late := openDeadlines{later: map[triage.TimeLimit]deadlineCount{{}: {count: 1, lastDue: 48*time.Hour - time.Second}}}
+	unsearched := openDeadlines{searched: 9, unsearched: []triage.TimeLimit{{}}}
+	const announcement = `shop/order: waiting for 2 deadlines or timeouts that a fault may affect. The last, rule "ships" of "o-1"`
 	for name, c := range map[string]struct {
 		// The search has this result until the time gone.
 		open                    openDeadlines
@@ -33,10 +35,10 @@ func TestTheWaitForDeadlines(t *testing.T) {
 		"missed":                {open: lost, gone: 21 * time.Second, lasts: 21 * time.Second, announces: true},
 		"never decided":         {open: lost, gone: never, lasts: time.Minute, announces: true, notJudged: "is due, but not decided yet"},
 		"interrupted":           {open: lost, gone: never, interrupt: time.Second, lasts: time.Second, announces: true, notJudged: "in 20s"},
-		"two days":              {open: late, gone: never, notJudged: "is still open, and the last falls due in 2d"},
+		"two days":              {open: late, gone: never, notJudged: `the transition timeout of "", falls due in 2d`},
 		"expired":               {open: openDeadlines{expired: soon}, gone: never, expire: true, fail: true},
-		"not all searched":      {open: openDeadlines{searched: 9, cutShort: true}, gone: never, notJudged: "only 9 instances"},
-		"too many to expire":    {open: openDeadlines{cutShort: true}, gone: never, expire: true, fail: true, notJudged: "were searched"},
+		"not all searched":      {open: unsearched, gone: never, notJudged: "Only the 9 instances"},
+		"too many to expire":    {open: unsearched, gone: never, expire: true, fail: true, notJudged: "were searched"},
 		"a shard comes back":    {err: &client.PartialError{}, gone: 3 * time.Second, lasts: 3 * time.Second},
 		"a shard stays away":    {err: &client.PartialError{}, gone: never, lasts: time.Minute, fail: true},
 		"the search is refused": {err: errors.New("no permission"), gone: never, fail: true},
@@ -66,13 +68,13 @@ func TestTheWaitForDeadlines(t *testing.T) {
 			if c.announces != (len(said) == 1 && strings.Contains(said[0], announcement)) {
 				t.Errorf("%s: it has said %q", name, said)
 			}
-			d.notJudged = d.deadlines.notJudged
-			g := d.decide(d.result(&drill.Report{}), nil)
-			if (g.notJudged == "") != (c.notJudged == "") || !strings.Contains(g.notJudged, c.notJudged) {
+			d.before = orderWith(1)
+			g := d.decide(d.result(&drill.Report{}), orderWith(2))
+			if (g.notJudged == nil) != (c.notJudged == "") || !strings.Contains(strings.Join(g.notJudged, " "), c.notJudged) {
 				t.Errorf("%s: not judged is %q, want %q", name, g.notJudged, c.notJudged)
 			}
-			if (g.deviation != nil) != c.fail {
-				t.Errorf("%s: the gate says %v", name, g.deviation)
+			if (g.deviation != nil) != c.fail || (g.failure(wholeGate, nil) != nil) != (c.fail || c.notJudged != "") {
+				t.Errorf("%s: the gate says %v and %v", name, g.deviation, g.unchecked)
 			}
 		})
 	}

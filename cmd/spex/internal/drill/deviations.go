@@ -48,9 +48,13 @@ type drillWatch struct {
 	// clock converts the times of the cluster, and limits tells when a wait began.
 	clock  clusterClock
 	limits *limitsCache
-	// deadlines has those that were open at the end. notJudged has the reasons why the result may lack a deviation that the faults caused.
+	// demandsSteps is set if the drill fails unless an instance of the user takes a step.
+	demandsSteps bool
+	// deadlines has those that were open at the end, and unsettled counts the findings that came too late to be waited for.
 	deadlines deadlineResult
-	notJudged []string
+	unsettled map[specName]int
+	// notes has the kinds of entries under NOT CHECKED that can only be about the time after the drill.
+	notes []string
 	// undelivered says why sources may still have steps of the drill.
 	undelivered string
 
@@ -63,8 +67,8 @@ type drillWatch struct {
 	// last is the id of the newest report of each shard, to skip reports that arrive twice.
 	last    map[uint32]uint64
 	missing string
-	// inFaults counts the deviations in the windows of faults. Its keys have only the fields that name an entry of the list.
-	inFaults map[drill.Deviation]int
+	// seen counts the deviations. Its keys have only the fields that name an entry of the list.
+	seen map[drill.Deviation]int
 
 	stop context.CancelFunc
 	work sync.WaitGroup
@@ -132,7 +136,7 @@ func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []str
 func newDrillWatch(now func() time.Time, describe describer) *drillWatch {
 	return &drillWatch{
 		now: now, windows: drill.NewAdjoiningWindows(), describe: describe, limits: &limitsCache{known: map[specVersion]timeLimits{}},
-		last: map[uint32]uint64{}, inFaults: map[drill.Deviation]int{},
+		last: map[uint32]uint64{}, seen: map[drill.Deviation]int{},
 	}
 }
 
@@ -191,8 +195,8 @@ func (d *drillWatch) count(r client.Report) {
 	}
 	one.At, one.Wait = d.at(r.GetTime().AsTime()), d.waitOf(r)
 	d.windows.Add(one)
-	if !one.Possible && d.windows.Covers(one.At) {
-		d.inFaults[drill.Deviation{Namespace: one.Namespace, Spec: one.Spec, ID: one.ID, Kind: one.Kind}]++
+	if !one.Possible {
+		d.seen[drill.Deviation{Namespace: one.Namespace, Spec: one.Spec, ID: one.ID, Kind: one.Kind}]++
 	}
 }
 
@@ -207,7 +211,7 @@ func (d *drillWatch) waitOf(r client.Report) drill.Wait {
 	if length == 0 {
 		// If the specification cannot be read, the deviation still counts, for the fault at which it fell due.
 		limits, _ := d.limits.get(context.Background(), specVersion{specName{r.GetNamespace(), r.GetSpec()}, r.GetSpecVersion()})
-		length = limits.of(r.GetPossible().GetRule(), cmp.Or(r.GetPossible().GetTransition().GetFrom(), r.GetState()))
+		length = limits[limits.of(r.GetPossible().GetRule(), cmp.Or(r.GetPossible().GetTransition().GetFrom(), r.GetState()))]
 	}
 	return drill.Wait{Begin: due - length, Due: due}
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/drill"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -85,7 +86,7 @@ func TestWhatFailsADrill(t *testing.T) {
 		"from an earlier release":    {"", "timeout", "order", true},
 	} {
 		one := drill.Deviation{Namespace: "shop", Spec: c.spec, ID: c.id, Kind: c.kind}
-		watch := &drillWatch{inFaults: map[drill.Deviation]int{one: 200}}
+		watch := &drillWatch{seen: map[drill.Deviation]int{one: 200}}
 		if n := watch.failing(list); n > 0 != c.fails {
 			t.Errorf("%s: %d fail", name, n)
 		}
@@ -93,7 +94,7 @@ func TestWhatFailsADrill(t *testing.T) {
 }
 
 // A window lists only its first deviations, and the gate must still know which of the others are known.
-func TestKnownAndEarlierDeviationsFailNoDrill(t *testing.T) {
+func TestKnownDeviationsFailNoDrill(t *testing.T) {
 	list := &standing{lists: map[specName]*spexv1.ListDeviationsResponse{{"shop", "order"}: {
 		Summary: &spexv1.DeviationSummary{}, List: []*spexv1.DeviationInfo{{Id: "open", Fails: true}, {Id: "known"}},
 	}}}
@@ -101,15 +102,15 @@ func TestKnownAndEarlierDeviationsFailNoDrill(t *testing.T) {
 	add := func(id string, at int) {
 		d.count(client.Report{Report: &spexv1.Report{DeviationId: id, Time: second(at)}})
 	}
-	add("open", 9)
 	for range 2 * drill.MaxDeviations {
 		add("known", 12)
 	}
 	before := d.failing(list)
+	add("open", 9)
 	add("open", 3600)
 	after := d.failing(list)
-	if before != 0 || after != 1 {
-		t.Errorf("%d fail, and %d with a new one long after the fault; want 0 and 1", before, after)
+	if before != 0 || after != 2 {
+		t.Errorf("%d fail, and %d with one before the fault and one long after it; want 0 and 2", before, after)
 	}
 }
 
@@ -149,42 +150,76 @@ func TestTheWaitOfAReport(t *testing.T) {
 	}
 }
 
-func TestWhatADrillHasNotChecked(t *testing.T) {
-	key := specName{"shop", "order"}
-	after := func(steps uint64, spots ...*spexv1.BlindSpot) *standing {
-		return &standing{specs: []specName{key}, lists: map[specName]*spexv1.ListDeviationsResponse{key: {
-			Summary: &spexv1.DeviationSummary{}, BlindSpots: spots, Checked: []*spexv1.Checked{{Steps: steps}},
-		}}}
+var wholeGate = view.Gates(triage.WholeGate())
+
+// orderWith returns the standing of shop/order with a number of steps.
+func orderWith(steps uint64, spots ...*spexv1.BlindSpot) *standing {
+	list := &spexv1.ListDeviationsResponse{Summary: &spexv1.DeviationSummary{}, Checked: []*spexv1.Checked{{Steps: steps}}}
+	for _, b := range spots {
+		if b.State == triage.Known {
+			list.MarkedBlindSpots = append(list.MarkedBlindSpots, b)
+		} else {
+			list.BlindSpots = append(list.BlindSpots, b)
+		}
 	}
+	return &standing{specs: []specName{order}, lists: map[specName]*spexv1.ListDeviationsResponse{order: list}}
+}
+
+func TestWhatADrillHasNotChecked(t *testing.T) {
+	lost, held := &spexv1.BlindSpot{Kind: triage.LostCommit}, &spexv1.BlindSpot{Kind: triage.Held}
+	refused := orderWith(1, &spexv1.BlindSpot{Kind: triage.Refused, Count: 1})
+	refused.lists[order].Accounts = []*spexv1.Account{{Received: 1}}
+	open := func(limit triage.TimeLimit) deadlineResult {
+		return deadlineResult{entries: map[specName][]*spexv1.BlindSpot{order: {limit.NotAwaited("order")}}}
+	}
+	ships := triage.TimeLimit{Rule: "ships"}
+	known := ships.NotAwaited("order")
+	known.State = triage.Known
 	for name, c := range map[string]struct {
-		after          *standing
-		missing, want  string
+		after *standing
+		// onlyNodes is set if no service was broken, and quiet if no step was held at some moment after the faults.
+		onlyNodes, quiet bool
+		deadlines        deadlineResult
+		unsettled        int
+		missing          string
+		// want is in the report, which has failed if it begins with "NOT".
+		want           string
 		deviationFails bool
 	}{
-		"all is checked":   {after: after(2)},
-		"a blind spot":     {after: after(2, &spexv1.BlindSpot{Kind: triage.RuleNeverRan}), want: "shop/order: not everything was checked: 1 rule never ran"},
-		"no step":          {after: after(1), want: "nothing was checked", deviationFails: true},
-		"reports are gone": {after: after(2), missing: "a gap", want: "a gap", deviationFails: true},
-		"no list":          {missing: "it is down", want: "it is down", deviationFails: true},
+		"all is checked":          {after: orderWith(2), want: "\nPASSED"},
+		"a note":                  {after: orderWith(2, &spexv1.BlindSpot{Kind: triage.RuleNeverRan, Note: true}), want: "\nPASSED"},
+		"a lost commit":           {after: orderWith(2, lost), want: "NOT PASSED: shop/order: not everything was checked"},
+		"a step that stays held":  {after: orderWith(2, held), want: "NOT CHECKED: shop/order"},
+		"a step held since":       {after: orderWith(2, held), quiet: true, want: "\nPASSED"},
+		"no step":                 {after: orderWith(1), want: "NOT PASSED: nothing was checked", deviationFails: true},
+		"reports are gone":        {after: orderWith(2), missing: "a gap", want: "NOT PASSED: no deviation was seen", deviationFails: true},
+		"no list":                 {missing: "it is down", want: "NOT PASSED: no deviation was seen", deviationFails: true},
+		"a late finding":          {after: orderWith(2), unsettled: 1, want: "NOT CHECKED: shop/order: 1 finding came as the drill ended"},
+		"an open deadline":        {after: orderWith(2), deadlines: open(ships), want: "NOT CHECKED: shop/order: " + known.Id},
+		"a known one":             {after: orderWith(2, known), deadlines: open(ships), want: "that are marked known"},
+		"that of another rule":    {after: orderWith(2, known), deadlines: open(triage.TimeLimit{Rule: "arrives"}), want: "NOT PASSED"},
+		"nodes, without traffic":  {after: orderWith(1, lost), onlyNodes: true, deadlines: open(ships), missing: "a gap", want: "only about Spex"},
+		"nodes, with traffic":     {after: orderWith(2, lost), onlyNodes: true, want: "NOT PASSED"},
+		"nodes, all is refused":   {after: refused, onlyNodes: true, want: "NOT PASSED"},
+		"nodes, and all is right": {after: orderWith(2), onlyNodes: true, want: "\nPASSED"},
 	} {
-		g := (&drillWatch{before: after(1)}).decide(&drill.Deviations{Missing: c.missing}, c.after)
-		for _, service := range []bool{false, true} {
+		d := &drillWatch{before: orderWith(1), demandsSteps: !c.onlyNodes, deadlines: c.deadlines, unsettled: map[specName]int{order: c.unsettled}}
+		if c.quiet {
+			d.notes = waitingKinds
+		}
+		report := &drill.Report{OK: true, Verdict: &drill.Verdict{}, Deviations: &drill.Deviations{Missing: c.missing}}
+		g := d.decide(report.Deviations, c.after)
+		fails := strings.HasPrefix(c.want, "NOT")
+		for asked, want := range map[view.Gates]bool{wholeGate: fails, {Deviation: true}: c.deviationFails, {}: false} {
+			failure := g.failure(asked, nil)
 			var text strings.Builder
-			writeResult(&text, &drill.Report{OK: true, Verdict: &drill.Verdict{}, Outages: []drill.Outage{{Fault: drill.Fault{Service: service}}}}, g)
-			if _, end, _ := strings.Cut(text.String(), "Every promise was kept"); strings.Contains(end, "NONE OF YOUR STEPS WAS CHECKED") != (service && name == "no step") {
-				t.Errorf("%s, service %v:\n%s", name, service, &text)
+			writeResult(&text, report, g, failure)
+			saysPassed := strings.Contains(text.String(), "\nPASSED")
+			if (failure != nil) != want || fails && saysPassed || asked == wholeGate && !strings.Contains(text.String(), c.want) {
+				t.Errorf("%s, with %+v: %v\n%s", name, asked, failure, &text)
 			}
-		}
-		report := &drill.Report{OK: true}
-		if err := (&drillFlags{}).answer(report, g); err != nil {
-			t.Errorf("%s, without a gate: %v", name, err)
-		}
-		if err := (&drillFlags{failOnDeviation: true}).answer(report, g); (err != nil) != c.deviationFails {
-			t.Errorf("%s, with --fail-on-deviation: %v", name, err)
-		}
-		for _, f := range []*drillFlags{{failOnUnchecked: true}, {failOnUnchecked: true, failOnDeviation: true}} {
-			if err := f.answer(report, g); (err != nil) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) {
-				t.Errorf("%s: %v, want %q", name, err, c.want)
+			if g.failure(asked, errInterrupted) == nil {
+				t.Errorf("%s, with %+v: it passes after an interrupt", name, asked)
 			}
 		}
 	}

@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/drill"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/ring"
 )
 
@@ -37,12 +39,11 @@ type drillFlags struct {
 	patience     time.Duration
 	// only is the namespace that the user has given to a drill without load, or "". With load, that namespace is the drill's own.
 	only string
-	// failOnDeviation makes the answer "no" if an instance of the user deviated from the first fault on.
-	failOnDeviation bool
+	gate view.Gates
+	// gateGiven is set if the user has turned the gate on with a flag, although it is on by default.
+	gateGiven bool
 	// expireDeadlines makes the answer "no" if an instance from before the end of the last fault has an open deadline.
 	expireDeadlines bool
-	// failOnUnchecked makes it "no" if a specification of the user has a blind spot.
-	failOnUnchecked bool
 	// breaks returns the name of a flag that the user has given although it has an effect only with faults,
 	// or "" if there is none.
 	breaks func() string
@@ -54,7 +55,7 @@ type drillFlags struct {
 // the user. It returns false if the report is not about a deviation, or repeats the deviation of an
 // earlier report.
 func NewCommand(a *cli.App, describe describer) *cobra.Command {
-	f := &drillFlags{describe: describe}
+	f := &drillFlags{describe: describe, gate: view.Gates(triage.WholeGate())}
 	cmd := &cobra.Command{
 		Use:   "drill",
 		Short: "Break nodes and services under load, and check whether Spex keeps its promises",
@@ -76,22 +77,27 @@ If no node of the cluster has the name of an agent, that agent breaks a service 
 For each fault the report lists which of your instances deviated from their specification,
 from its beginning until the next fault, or the end. A missed deadline or timeout stands
 under the first fault of its wait. After the last fault, the drill waits at most --patience
-for those that were open during a fault. The report also lists possible deviations, which
-fail only --fail-on-unchecked: give both gates.
+for those that were open during a fault.
+
+The exit status is 1 for an open deviation during the drill, and for an open entry under
+NOT CHECKED, such as a possible deviation or a deadline that the drill could not wait for.
+It is also 1 if none of your instances took a step, or a service does not run at the end.
+A drill that breaks no service and sees no step of yours is only about Spex, unless you give
+--fail-on-deviation.
 
 With --no-load the drill breaks only such services. It starts no clients, writes nothing to
-the cluster, and does not check Spex itself. It implies --fail-on-deviation, and also ends
-with status 1 unless a step of yours was checked after each fault, and all services
-run at the end. The beginning of an instance does not count as such a step. With --namespace
-or SPEX_NAMESPACE only that namespace counts; otherwise all do.
+the cluster, and does not check Spex itself. A step of yours must be checked after each
+fault. The beginning of an instance does not count as such a step. With --namespace or
+SPEX_NAMESPACE only that namespace counts; otherwise all do.
 
 Otherwise the drill finally reads everything and compares it with the responses: no acknowledged
 step may be lost, doubled or out of place, no read may be stale, and the responses about
 each instance must have an order in which all of them are right. The exit status is 1
-when Spex has broken one of these promises. It is 3 when no promise is broken and the
-drill could not finish as requested, for example because a fault could not be made or no
-write was acknowledged; the report then says why. A drill that found nothing deletes what it
+when Spex has broken one of these promises. If it has kept them, the drill deletes what it
 created.
+
+The exit status is 3 if the drill was interrupted or could not finish as requested, for example
+because a fault could not be made or no write was acknowledged; the report then says why.
 
 The drill breaks at most one node or service at a time, which a healthy cluster survives.
 It ends when the cluster is not whole again within --patience, or when a fault cannot be
@@ -99,7 +105,7 @@ undone.`,
 		Example: `  spex drill --dev
   spex drill --dev --shards 3 --split-to 9
   spex drill --agent n1=http://127.0.0.1:7391 --agent n2=http://127.0.0.1:7392 --token-file token --count 20
-  spex drill --no-load --agent payment-2=http://127.0.0.1:7393 --token-file token --faults kill --settle 30s --fail-on-deviation --fail-on-unchecked
+  spex drill --no-load --agent payment-2=http://127.0.0.1:7393 --token-file token --faults kill --settle 30s
   spex drill --ask --faults isolate --html drill.html`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -107,6 +113,7 @@ undone.`,
 			if !cmd.Flags().Changed("seed") {
 				f.seed = rand.Uint64()
 			}
+			f.gateGiven = f.gate.Deviation && cmd.Flags().Changed("fail-on-deviation") || f.gate.Unchecked && cmd.Flags().Changed("fail-on-unchecked")
 			if err := f.check(); err != nil {
 				return err
 			}
@@ -145,9 +152,8 @@ undone.`,
 	fl.BoolVar(&f.keep, "keep", false, "do not delete the instances and the specification afterwards")
 	fl.BoolVar(&f.compare, "compare", true, "compare the states of all replicas at the end, which costs a walk over all of them")
 	cli.DurationVar(fl, &f.patience, "patience", time.Minute, "`time` that the cluster may take to be whole again, after a fault and at the end; also the longest wait for deadlines")
-	fl.BoolVar(&f.failOnDeviation, "fail-on-deviation", false, "exit with status 1 also when one of your instances deviated from the first fault on, unless that is known or on_error accepts it, or if none took a step")
+	f.gate.Flags(cmd)
 	fl.BoolVar(&f.expireDeadlines, "expire-deadlines", false, "count the deadlines and timeouts that are open at the end as missed, if their instances began before the last fault ended")
-	fl.BoolVar(&f.failOnUnchecked, "fail-on-unchecked", false, "exit with status 1 also for a possible deviation, when anything else of your specifications was not checked, or if none of your instances took a step")
 	f.breaks = func() (flag string) {
 		for _, name := range []string{"faults", "count", "hold", "settle"} {
 			if fl.Changed(name) {
@@ -172,12 +178,10 @@ func (f *drillFlags) check() error {
 		return cli.Usagef("--agent, --ask and --dev are different ways to break nodes: use one")
 	case f.dev != 0 && (f.dev < 3 || f.dev > 9):
 		return cli.Usagef("--dev=%d: use 3 to 9 nodes; fewer do not survive the loss of one", f.dev)
-	case f.dev != 0 && f.failOnDeviation:
-		return cli.Usagef("--fail-on-deviation is about your instances, and the cluster of --dev has none: use --agent or --ask")
-	case f.dev != 0 && f.failOnUnchecked:
-		return cli.Usagef("--fail-on-unchecked is about your instances, and the cluster of --dev has none: use --agent or --ask")
-	case f.expireDeadlines && !f.noLoad && !f.failOnDeviation:
-		return cli.Usagef("--expire-deadlines has no effect here: give --no-load or --fail-on-deviation too")
+	case f.dev != 0 && (f.gateGiven || f.expireDeadlines):
+		return cli.Usagef("--fail-on-deviation, --fail-on-unchecked and --expire-deadlines are about your instances, and the cluster of --dev has none: use --agent or --ask")
+	case f.expireDeadlines && !f.gate.Deviation:
+		return cli.Usagef("--expire-deadlines has no effect with --fail-on-deviation=false: leave out one of the two")
 	case f.shards < 1 || f.shards > 64:
 		return cli.Usagef("--shards %d: use 1 to 64", f.shards)
 	case f.splitTo < 0 || f.splitTo > ring.MaxShards:
@@ -204,9 +208,9 @@ func (f *drillFlags) check() error {
 	return nil
 }
 
-// isAboutInstances reports whether the user asks what the faults have done to their instances, and not only to Spex.
-func (f *drillFlags) isAboutInstances(faults []drill.Fault) bool {
-	return f.failOnDeviation || f.failOnUnchecked || slices.ContainsFunc(faults, func(one drill.Fault) bool { return one.Service })
+// demandsSteps reports whether the drill is about the user's instances even if they take no step.
+func (f *drillFlags) demandsSteps(faults []drill.Fault) bool {
+	return f.noLoad || f.gateGiven || f.expireDeadlines || slices.ContainsFunc(faults, func(one drill.Fault) bool { return one.Service })
 }
 
 // schedule returns the schedule of faults that the flags ask for. The function tell is called when a fault

@@ -12,11 +12,15 @@ import (
 	"github.com/spexio/spex/internal/text/safetext"
 )
 
-// awaitEnd waits, after the last fault, for what may still show or withdraw a deviation: sources, deadlines and late steps. The end of ctx
-// ends only the waits for the last two.
+// awaitEnd waits, after the last fault, for what may still show or withdraw a deviation: sources, held steps, deadlines and late steps.
+// The end of ctx ends all waits but the first.
 func (d *drillWatch) awaitEnd(ctx context.Context, a *cli.App, f *drillFlags, faults []drill.Fault) {
 	last := context.WithoutCancel(ctx)
+	d.demandsSteps = f.demandsSteps(faults)
 	d.awaitSources(last, a)
+	if f.gate.Unchecked {
+		d.awaitJudged(ctx, f.patience)
+	}
 	wait := d.newDeadlineWait(last, a, f, faults)
 	awaitDeadlines := func(busy bool) {
 		if wait != nil {
@@ -27,24 +31,24 @@ func (d *drillWatch) awaitEnd(ctx context.Context, a *cli.App, f *drillFlags, fa
 		}
 	}
 	awaitDeadlines(f.noLoad) // with load, the drill has spent that time on reading its own instances
-	unsettled := 0
 	if d.awaitSettled(ctx, a) {
 		// The late steps may also have opened deadlines, and brought findings. These get one more round, and no further:
 		// under traffic, the rounds might never end.
 		awaitDeadlines(false)
-		if ctx.Err() == nil && d.countLater(last) > 0 {
+		if ctx.Err() == nil && len(d.countLater(last)) > 0 {
 			d.young.reopen()
 			d.awaitSettled(ctx, a)
 		}
-		unsettled = d.countLater(last)
+		d.unsettled = d.countLater(last)
 	}
-	if !f.isAboutInstances(faults) {
-		return
+}
+
+// interruption returns errInterrupted if ctx has ended.
+func interruption(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return errInterrupted
 	}
-	d.notJudged = d.deadlines.notJudged
-	if unsettled > 0 {
-		d.notJudged = append(d.notJudged, cli.Plural(unsettled, "finding")+" came as the drill ended: see 'spex deviations'")
-	}
+	return nil
 }
 
 // checkServices asks the agents whether their services still run: one that came back after a fault may have ended since. It adds a line to

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/drill"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -22,13 +23,11 @@ func TestAServiceMustRunAtTheEnd(t *testing.T) {
 		defer server.Close()
 		report := &drill.Report{OK: true, Deviations: &drill.Deviations{}}
 		g := gates{dead: checkServices(t.Context(), &agents{services: []string{"a"}, urls: map[string]string{"a": server.URL}, http: server.Client()}, report.Deviations)}
-		if err := (&drillFlags{}).answer(report, g); err != nil {
-			t.Errorf("%+v, with load and without a gate: %v", answer, err)
+		if err := g.failure(view.Gates{}, nil); err != nil {
+			t.Errorf("%+v, without a gate: %v", answer, err)
 		}
-		for _, err := range []error{
-			(&drillFlags{failOnDeviation: true}).answer(report, g), (&drillFlags{failOnUnchecked: true}).answer(report, g),
-			(&serviceDrill{flags: &drillFlags{}}).conclude(report, g, nil),
-		} {
+		for _, asked := range []view.Gates{wholeGate, {Deviation: true}, {Unchecked: true}} {
+			err := g.failure(asked, nil)
 			if (err != nil) != (want != "") || err != nil && !strings.Contains(err.Error(), want) {
 				t.Errorf("%+v: %v, want %q", answer, err, want)
 			}

@@ -33,10 +33,11 @@ func (f *drillFlags) checkWritable() error {
 	return nil
 }
 
-// publish prints the report, and writes the page of --html. text writes the report for people.
-func (f *drillFlags) publish(a *cli.App, r *drill.Report, g gates, text func(io.Writer)) error {
+// publish prints the report, and writes the page of --html. failure is why the drill has not passed, or nil.
+func (f *drillFlags) publish(a *cli.App, r *drill.Report, g gates, failure error) error {
+	text := func(w io.Writer) { writeResult(w, r, g, failure) }
 	document := drillReport(r)
-	document.Lost, document.NotJudged = g.lost, cli.Optional(g.notJudged)
+	document.OK, document.Lost, document.NotJudged = failure == nil, g.lost, cli.Optional(strings.Join(g.notJudged, " "))
 	return errors.Join(a.Emit(document, func(w io.Writer, _ cli.Painter) { text(w) }), f.writePage(r, text))
 }
 

@@ -22,7 +22,7 @@ func TestFilesAndJSONOfADrillWithoutAWrite(t *testing.T) {
 	}
 	f := &drillFlags{html: filepath.Join(t.TempDir(), "drill.html")}
 	for _, r.Incomplete = range []string{r.Incomplete, ""} {
-		if err := f.writePage(r, func(w io.Writer) { writeResult(w, r, gates{}) }); err != nil {
+		if err := f.writePage(r, func(w io.Writer) { writeResult(w, r, gates{}, nil) }); err != nil {
 			t.Fatal(err)
 		}
 		page, err := os.ReadFile(f.html)
@@ -49,7 +49,7 @@ func TestTextJSONAndPageAgree(t *testing.T) {
 	windows.Add(drill.Deviation{At: 41 * time.Second, Namespace: "shop", Spec: "job", Instance: hostile, What: "lost", Wait: wait})
 	r.Deviations = windows.Sorted(faults)
 
-	write := func(w io.Writer) { writeServiceResult(w, r, gates{}, nil) }
+	write := func(w io.Writer) { writeResult(w, r, gates{judged: true}, nil) }
 	var text strings.Builder
 	write(&text)
 	want := "kill service store at 20s, for 1s: 1 deviation\n  Spex has not verified that this fault took effect\n" +
@@ -78,17 +78,5 @@ func TestTextJSONAndPageAgree(t *testing.T) {
 	}
 	if !strings.Contains(html.UnescapeString(string(page)), text.String()) || strings.Contains(string(page), "<img") {
 		t.Errorf("the page lacks the report, or has the instance's id as markup:\n%s", page[len(page)-1500:])
-	}
-}
-
-func TestTheLastLineNamesWhatWasNotJudged(t *testing.T) {
-	r, g := &drill.Report{OK: true, Verdict: &drill.Verdict{}}, gates{notJudged: "1 deadline is open", possible: 1}
-	var with, without strings.Builder
-	writeResult(&with, r, g)
-	writeServiceResult(&without, r, g, nil)
-	for _, text := range []string{with.String(), without.String()} {
-		if !strings.HasSuffix(text, "JUDGED: 1 deadline is open.\n") || strings.Contains(text, "PASSED") {
-			t.Errorf("the text is\n%s", text)
-		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // ReportJSON is the report of a drill.
 type ReportJSON struct {
-	OK         bool                 `json:"ok"`                 // no promise is broken; with `--no-load`: the drill has passed
+	OK         bool                 `json:"ok"`                 // the exit status is 0
 	Incomplete *string              `json:"incomplete"`         // why the drill could not finish as requested
 	Seed       uint64               `json:"seed"`               // for `--seed`; up to 2^64
 	Started    string               `json:"started"`            // the time of the first call
@@ -29,7 +29,7 @@ type ReportJSON struct {
 	Violations []drillViolationJSON `json:"violations"`         // the broken promises
 	Outside    *drillFoundJSON      `json:"deviations_outside"` // those from before the first fault; null if not watched
 	Missing    *string              `json:"deviations_missing"` // why some deviations may be missing
-	Checked    []string             `json:"deviations_checked"` // what was checked during the drill, in a line for each of your specifications
+	Checked    []string             `json:"deviations_checked"` // what was checked of your specifications, and what was not, as in the text
 
 	Lost *view.LostListJSON `json:"lost_commits"` // what the databases of outboxes have lost during the drill; null if not watched
 
@@ -145,7 +145,7 @@ func drillReport(r *drill.Report) ReportJSON {
 	v := cmp.Or(r.Verdict, &drill.Verdict{}) // a drill without load has none
 	c := v.Counts
 	out := ReportJSON{
-		OK: r.OK, Incomplete: cli.Optional(r.Incomplete), Seed: r.Seed, Started: r.Started.UTC().Format(time.RFC3339Nano), DurationMS: inMillis(r.Duration),
+		Incomplete: cli.Optional(r.Incomplete), Seed: r.Seed, Started: r.Started.UTC().Format(time.RFC3339Nano), DurationMS: inMillis(r.Duration),
 		Counts:    drillCountsJSON{c.Operations, c.Instances, c.Acknowledged, c.Refused, c.Unknown, c.Unresolved, c.Retries},
 		P50Millis: inMillis(r.Latency.P50), P99Millis: inMillis(r.Latency.P99), MaxMillis: inMillis(r.Latency.Worst),
 		Faults: []drillFaultJSON{}, Outages: []drillOutageJSON{}, Violations: []drillViolationJSON{},

@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/drill"
+	"github.com/spexio/spex/internal/report/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -24,6 +25,8 @@ type deadlineSearch struct {
 	undone, began, giveUp time.Duration
 	// expire is --expire-deadlines.
 	expire bool
+	// excused reports whether the drill passes although it has not waited for a limit.
+	excused func(specName, triage.TimeLimit) bool
 	// at converts a time of the cluster.
 	at     func(time.Time) time.Duration
 	limits *limitsCache
@@ -33,8 +36,9 @@ type deadlineSearch struct {
 type deadlineCount struct {
 	count   int
 	lastDue time.Duration
-	// instance and rule belong to that one. A timeout has no rule.
-	instance, rule string
+	// instance and limit belong to that one.
+	instance string
+	limit    triage.TimeLimit
 }
 
 func (c *deadlineCount) add(more deadlineCount) {
@@ -48,14 +52,17 @@ func (c *deadlineCount) add(more deadlineCount) {
 // openDeadlines has the open deadlines and timeouts of a specification.
 type openDeadlines struct {
 	spec specName
-	// Each is in one of these three: expired if --expire-deadlines counts it as missed, else inFault if it was open during a fault.
-	expired, inFault, others deadlineCount
-	// awaited are those that fall due before the drill gives up, and were open during a fault. Those that an instance from before
-	// the last fault's end has opened since are awaited too, as when a restarted worker takes a job, unless the wait had begun.
+	// Each is in one of these four: expired if --expire-deadlines counts it as missed; else, if it was open during a fault, due if it falls
+	// due before the drill gives up, and later if not.
+	expired, due, others deadlineCount
+	later                map[triage.TimeLimit]deadlineCount
+	// awaited are those that were open during a fault. One that falls due later may still be met in time, and is awaited unless it is excused.
+	// Those that an instance from before the last fault's end has opened since are awaited too, as when a restarted worker takes a job,
+	// unless the wait had begun or they fall due later.
 	awaited deadlineCount
-	// searched is the number of instances. cutShort is set if further ones may have had a deadline during a fault.
-	searched int
-	cutShort bool
+	// searched is the number of instances. unsearched has the limits that may have been open in further ones during a fault.
+	searched   int
+	unsearched []triage.TimeLimit
 }
 
 // all searches some specifications.
@@ -78,8 +85,9 @@ func (s *deadlineSearch) all(ctx context.Context, options client.Options, specs 
 // instanceLister lists at most limit instances, those with the latest steps first.
 type instanceLister = func(limit int) iter.Seq2[*spexv1.Instance, error]
 
-// one searches a specification. It takes more than minSearched instances if these all had steps during the drill, and so recently that a
-// deadline could still be open. Each list is read to its end, since only the end tells of shards that have not answered.
+// one searches a specification. It takes more than minSearched instances if a deadline of further ones could still be open, and these had
+// steps during the drill, or so recently that the drill could wait for it. Each list is read to its end, since only the end tells of shards
+// that have not answered.
 func (s *deadlineSearch) one(ctx context.Context, key specName, list instanceLister) (openDeadlines, error) {
 	for limit := minSearched; ; limit *= 4 {
 		open, oldest, err := s.count(ctx, key, list(limit))
@@ -90,8 +98,12 @@ func (s *deadlineSearch) one(ctx context.Context, key specName, list instanceLis
 		if err != nil {
 			return open, err
 		}
-		open.cutShort = newest.longest > 0 && oldest >= s.undone-newest.longest
-		if !open.cutShort || oldest < 0 {
+		for one, length := range newest {
+			if length == 0 || oldest >= s.undone-length {
+				open.unsearched = append(open.unsearched, one)
+			}
+		}
+		if len(open.unsearched) == 0 || oldest < min(0, s.undone-(s.giveUp-s.began)) {
 			return open, nil
 		}
 	}
@@ -101,7 +113,7 @@ func (s *deadlineSearch) one(ctx context.Context, key specName, list instanceLis
 func (s *deadlineSearch) count(
 	ctx context.Context, key specName, instances iter.Seq2[*spexv1.Instance, error],
 ) (open openDeadlines, oldest time.Duration, err error) {
-	open.spec = key
+	open.spec, open.later = key, map[triage.TimeLimit]deadlineCount{}
 	for in, err := range instances {
 		if err != nil {
 			return open, 0, err
@@ -116,7 +128,7 @@ func (s *deadlineSearch) count(
 			if err != nil {
 				return open, 0, err
 			}
-			s.add(&open, in, deadline, limits.of(deadline.Rule, in.GetState()))
+			s.add(&open, in, deadline, limits)
 		}
 	}
 	return open, oldest, nil
@@ -129,26 +141,30 @@ func hasPossibleTimeout(in *spexv1.Instance) bool {
 	})
 }
 
-// add counts one deadline or timeout of an instance. Its length is 0 if that is not known.
-func (s *deadlineSearch) add(open *openDeadlines, in *spexv1.Instance, deadline view.OpenDeadline, length time.Duration) {
+// add counts one deadline or timeout of an instance.
+func (s *deadlineSearch) add(open *openDeadlines, in *spexv1.Instance, deadline view.OpenDeadline, limits timeLimits) {
+	limit := limits.of(deadline.Rule, in.GetState())
 	created, due := s.at(in.GetCreatedAt().AsTime()), s.at(deadline.End)
 	wait := drill.Wait{Begin: created, Due: due}
-	if length > 0 {
+	if length := limits[limit]; length > 0 {
 		wait.Begin = due - length
 	} else if deadline.Seq == in.GetSeq() {
 		wait.Begin = s.at(in.GetUpdatedAt().AsTime())
 	}
 	inFault := slices.ContainsFunc(s.faults, wait.Spans)
-	one := deadlineCount{count: 1, lastDue: due, instance: in.GetId(), rule: deadline.Rule}
+	one := deadlineCount{count: 1, lastDue: due, instance: in.GetId(), limit: limit}
 	follows := created < s.undone && s.undone <= due && wait.Begin <= s.began
-	if (inFault || follows) && due <= s.giveUp {
+	if (inFault || follows) && due <= s.giveUp || inFault && (s.expire || !s.excused(open.spec, limit)) {
 		open.awaited.add(one)
 	}
 	switch {
 	case s.expire && created < s.undone:
 		open.expired.add(one)
+	case inFault && due <= s.giveUp:
+		open.due.add(one)
 	case inFault:
-		open.inFault.add(one)
+		one.add(open.later[limit])
+		open.later[limit] = one
 	default:
 		open.others.add(one)
 	}

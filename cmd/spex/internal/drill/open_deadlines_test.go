@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/drill"
+	"github.com/spexio/spex/internal/report/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -23,6 +24,7 @@ var (
 		Rules: []*typesv1.Rule{
 			{Name: "ships", Expect: []string{"ship"}, Within: "20s"},
 			{Name: "arrives", Expect: []string{"arrive"}, Within: "2d"},
+			{Name: "paid", Expect: []string{"pay"}, Within: "2d"},
 			{Name: "computed", Expect: []string{"ship"}, Within: "data.limit"},
 		},
 	})
@@ -40,6 +42,7 @@ func newSearch(limits timeLimits) *deadlineSearch {
 	fault := drill.Fault{Begin: 95 * time.Second, End: 100 * time.Second}
 	return &deadlineSearch{
 		faults: []drill.Fault{fault}, undone: fault.End, began: 105 * time.Second, giveUp: 165 * time.Second, at: d.at, limits: d.limits,
+		excused: func(_ specName, limit triage.TimeLimit) bool { return limit.Rule == "arrives" },
 	}
 }
 
@@ -73,7 +76,8 @@ func TestWhichDeadlinesADrillAwaits(t *testing.T) {
 		"opened after the fault":          {expects("ships", 3, 124), 1, 0, 1},
 		"opened after the wait began":     {expects("ships", 3, 126), 0, 0, 1},
 		"of a later instance":             {&spexv1.Instance{CreatedAt: second(101), State: "cart", Deadline: second(111)}, 0, 0, 1},
-		"two days":                        {expects("arrives", 1, 50+twoDays), 0, 1, 0},
+		"two days, and may be met":        {expects("paid", 1, 50+twoDays), 1, 1, 0},
+		"two days, marked known":          {expects("arrives", 1, 50+twoDays), 0, 1, 0},
 		"the last minute of two days":     {expects("arrives", 1, 165), 1, 1, 0},
 		"computed, by an earlier step":    {expects("computed", 2, 130), 1, 1, 0},
 		"computed, by the latest step":    {expects("computed", 3, 130), 1, 0, 1},
@@ -88,7 +92,7 @@ func TestWhichDeadlinesADrillAwaits(t *testing.T) {
 	} {
 		c.instance.CreatedAt, c.instance.UpdatedAt, c.instance.Seq = cmp.Or(c.instance.CreatedAt, second(50)), second(104), 3
 		open, err := newSearch(orderLimits).one(t.Context(), order, listOf(1, func(int) *spexv1.Instance { return c.instance }))
-		got, want := [3]int{open.awaited.count, open.inFault.count, open.others.count}, [3]int{c.awaited, c.inFault, c.others}
+		got, want := [3]int{open.awaited.count, open.due.count + len(open.later), open.others.count}, [3]int{c.awaited, c.inFault, c.others}
 		if err != nil || got != want {
 			t.Errorf("%s: awaited, in the fault and others are %v, want %v; %v", name, got, want, err)
 		}
@@ -122,9 +126,20 @@ func TestTheSearchGoesBackToTheFault(t *testing.T) {
 		"these, under traffic": {48 * time.Hour, 100, 4 * minSearched, true},
 	} {
 		list := listOf(1_000_000, func(i int) *spexv1.Instance { return &spexv1.Instance{UpdatedAt: second(105 - i/c.perSecond)} })
-		open, err := newSearch(timeLimits{longest: c.longest}).one(t.Context(), order, list)
-		if err != nil || open.searched != c.searched || open.cutShort != c.cutShort {
+		limits := timeLimitsOf(&typesv1.Specification{TransitionTimeout: durationpb.New(c.longest)})
+		open, err := newSearch(limits).one(t.Context(), order, list)
+		if err != nil || open.searched != c.searched || len(open.unsearched) > 0 != c.cutShort {
 			t.Errorf("%s: %+v, %v", name, open, err)
 		}
+	}
+}
+
+// A short drill under much traffic would otherwise stop at its own beginning, and fail a correct service for what it has not searched.
+func TestTheSearchCoversTheDeadlinesThatADrillCanWaitFor(t *testing.T) {
+	s := newSearch(timeLimits{{}: 20 * time.Second})
+	s.undone, s.began, s.giveUp = 3*time.Second, 5*time.Second, 65*time.Second
+	open, err := s.one(t.Context(), order, listOf(1_000_000, func(i int) *spexv1.Instance { return &spexv1.Instance{UpdatedAt: second(5 - i/1000)} }))
+	if err != nil || len(open.unsearched) > 0 {
+		t.Errorf("%+v, %v", open, err)
 	}
 }

@@ -37,11 +37,11 @@ func TestADrillNamesPossibleDeviationsAndFailsOnlyAsUnchecked(t *testing.T) {
 	d.before = list(1)
 	report := &drill.Report{OK: true, Outages: []drill.Outage{{Fault: fault}}, Deviations: d.windows.Sorted([]drill.Fault{fault})}
 	g := d.decide(report.Deviations, list(9, &spexv1.BlindSpot{Kind: triage.OrderUnknown, Id: "race", Count: 2, Text: "Its text.", Advice: race.Remedy, Possible: race}))
-	if g.deviation != nil || g.unchecked == nil || g.possible != 1 {
+	if g.deviation != nil || g.unchecked == nil {
 		t.Errorf("the gates: %+v", g)
 	}
 	var text strings.Builder
-	writeResult(&text, report, g)
+	writeResult(&text, report, g, g.failure(wholeGate, nil))
 	for _, want := range []string{"no deviation, and 1 possible deviation\n", "p#3  possible deviation: closed --[bill]-> closed (2 instances)", "Too close.", "shop/plan: race: Its text. Send versions."} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("%q is not in\n%s", want, &text)

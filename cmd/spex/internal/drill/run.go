@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
@@ -98,30 +97,13 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 		gates = watch.gates(last, report.Deviations)
 		gates.dead = checkServices(context.WithoutCancel(ctx), breaker, report.Deviations)
 	}
-	if cut != nil {
-		report.Incomplete = cut.Error()
-	} else if report.Incomplete != "" {
+	if cut == nil && report.Incomplete != "" {
 		cut = errors.New("the drill could not finish as requested: " + report.Incomplete)
+	} else if cut = cmp.Or(cut, interruption(ctx)); cut != nil {
+		report.Incomplete = cut.Error()
 	}
-	text := func(w io.Writer) { writeResult(w, report, gates) }
-	err = errors.Join(f.publish(a, report, gates, text), f.writeHistory(h, final), cut)
-	no := f.answer(report, gates)
-	if no != nil && err != nil {
-		a.Warnf("%v", err)
-	}
-	return cmp.Or(no, err)
-}
-
-// writeResult writes the report of a drill with load. Its result is about Spex, so the last line says if a service was broken in vain.
-func writeResult(w io.Writer, r *drill.Report, g gates) {
-	_ = r.WriteText(w)
-	if g.idle && slices.ContainsFunc(r.Outages, func(o drill.Outage) bool { return o.Fault.Service }) {
-		cli.Println(w, "That is about Spex. NONE OF YOUR STEPS WAS CHECKED, so the drill says nothing about your services: send them traffic during the drill.")
-	}
-	if g.dead != nil {
-		cli.Printf(w, "YOUR SERVICES HAVE NOT PASSED: %v.\n", g.dead)
-	}
-	g.writeNotJudged(w)
+	failure := cmp.Or(f.brokenPromises(report), gates.failure(f.gate, cut))
+	return finish(a, failure, errors.Join(f.publish(a, report, gates, failure), f.writeHistory(h, final)))
 }
 
 // cleanUp deletes what the drill has created, also after an interrupt.
@@ -137,21 +119,23 @@ func cleanUp(ctx context.Context, a *cli.App, w *drill.Workload, patience time.D
 	}
 }
 
-// answer returns an error if the drill found violations, or if a gate fails that the flags ask for.
-func (f *drillFlags) answer(r *drill.Report, g gates) error {
+// brokenPromises returns an error if the drill found violations.
+func (f *drillFlags) brokenPromises(r *drill.Report) error {
 	switch {
-	case !r.OK && f.dev != 0:
+	case r.OK:
+		return nil
+	case f.dev != 0:
 		return cli.AnswerNo("the drill found %s of Spex; see the data and logs of the cluster", cli.Plural(len(r.Violations), "broken promise"))
-	case !r.OK:
-		return cli.AnswerNo("the drill found %s of Spex; the instances are left for you to look at", cli.Plural(len(r.Violations), "broken promise"))
-	case f.failOnDeviation && g.deviation != nil:
-		return g.deviation
-	case (f.failOnDeviation || f.failOnUnchecked) && g.dead != nil:
-		return g.dead
-	case f.failOnUnchecked:
-		return g.unchecked
 	}
-	return nil
+	return cli.AnswerNo("the drill found %s of Spex; the instances are left for you to look at", cli.Plural(len(r.Violations), "broken promise"))
+}
+
+// finish returns the error of the command. failure is why the drill has not passed, and unwritten why its output is not complete.
+func finish(a *cli.App, failure, unwritten error) error {
+	if failure != nil && unwritten != nil {
+		a.Warnf("%v", unwritten)
+	}
+	return cmp.Or(failure, unwritten)
 }
 
 // runFaults runs the workload and the faults concurrently. If the faults were not made as planned,

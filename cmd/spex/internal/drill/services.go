@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"time"
 
@@ -86,37 +84,8 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 	report.Deviations = watch.result(report)
 	g := watch.gates(last, report.Deviations)
 	g.dead = checkServices(context.WithoutCancel(ctx), breaker, report.Deviations)
-	result := d.conclude(report, g, cut)
-	return errors.Join(result, f.publish(a, report, g, func(w io.Writer) { writeServiceResult(w, report, g, result) }))
-}
-
-// writeServiceResult writes the report of a drill without load. result is why the drill has not passed, or nil.
-func writeServiceResult(w io.Writer, r *drill.Report, g gates, result error) {
-	_ = r.WriteText(w)
-	if result != nil {
-		cli.Printf(w, "NOT PASSED: %v.\n", result)
-		return
-	}
-	passed := "steps were checked after each fault, and no deviation fails the drill."
-	unverified := slices.DeleteFunc(slices.Clone(r.Outages), func(o drill.Outage) bool { return o.Fault.Verified() })
-	if len(unverified) > 0 {
-		passed += fmt.Sprintf(" Spex has not verified %d of %s.", len(unverified), cli.Plural(len(r.Outages), "fault"))
-	}
-	switch {
-	case g.notJudged != "":
-		cli.Printf(w, "So far, %s\n", passed)
-	case g.open:
-		cli.Printf(w, "PASSED: %s What began to wait after the last fault is not judged.\n", passed)
-	default:
-		cli.Printf(w, "PASSED: %s\n", passed)
-	}
-	if g.possible > 0 {
-		cli.Printf(w, "This result leaves out %s: see above, and add --fail-on-unchecked.\n", cli.Plural(g.possible, "possible deviation"))
-	}
-	if g.lost != nil && len(lostLines(g.lost)) > 0 {
-		cli.Println(w, "This result leaves out the LOST COMMITS above: add --fail-on-unchecked.")
-	}
-	g.writeNotJudged(w)
+	failure := d.conclude(report, &g, cmp.Or(cut, interruption(ctx)))
+	return finish(a, failure, f.publish(a, report, g, failure))
 }
 
 // serviceDrill breaks services, one after the other, and notes after which faults no step was checked.
@@ -163,7 +132,7 @@ func (d *serviceDrill) run(ctx context.Context) error {
 			d.idle = append(d.idle, fmt.Sprintf("%s service %s at %s", fault.Kind, fault.Node, fault.Begin.Round(100*time.Millisecond)))
 		}
 	}
-	if len(d.faults) == 0 {
+	if len(d.faults) == 0 && ctx.Err() == nil {
 		return errors.New("no fault was made: the drill ended before its first fault; give it a --duration that is longer than --settle")
 	}
 	return nil
@@ -194,27 +163,14 @@ func (d *serviceDrill) inject(ctx context.Context, fault *drill.Fault) (steps ui
 	return steps, err
 }
 
-// conclude completes the report, and returns why the drill has not passed, or nil. cut is the error of run.
-func (d *serviceDrill) conclude(r *drill.Report, g gates, cut error) error {
-	var idle, unchecked error
+// conclude completes the report and g, and returns why the drill has not passed, or nil. cut is why it could not finish as requested.
+func (d *serviceDrill) conclude(r *drill.Report, g *gates, cut error) error {
 	for _, fault := range d.idle {
 		r.Deviations.Checked = append(r.Deviations.Checked, "NOTHING WAS CHECKED after "+fault+" (beginnings do not count)")
-		idle = cli.AnswerNo("nothing was checked after %d of %s: send your services traffic during the drill, or give a longer --settle", len(d.idle), cli.Plural(len(d.faults), "fault"))
-	}
-	if d.flags.failOnUnchecked {
-		unchecked = g.unchecked
+		g.starved = cli.AnswerNo("nothing was checked after %d of %s: send your services traffic during the drill, or give a longer --settle", len(d.idle), cli.Plural(len(d.faults), "fault"))
 	}
 	if cut != nil {
 		r.Incomplete = cut.Error()
 	}
-	result := cmp.Or(g.deviation, cut, g.dead, idle, unchecked)
-	if g.deviation != nil && idle != nil && !g.idle {
-		// A service that has not started again still has steps in its queue, and these may withdraw a deviation.
-		result = fmt.Errorf("%w, and %s", result, idle.Error())
-	}
-	if g.idle && cut == nil {
-		result = cmp.Or(g.dead, result) // it explains why no step came
-	}
-	r.OK = result == nil
-	return result
+	return g.failure(d.flags.gate, cut)
 }

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -50,24 +51,23 @@ func (s *shop) Mend(ctx context.Context, name string, kind drill.FaultKind) erro
 
 func TestDrillWithoutLoad(t *testing.T) {
 	for name, c := range map[string]struct {
-		shop                       shop
-		duration                   time.Duration
-		gates                      gates
-		interrupt, failOnUnchecked bool
-		faults                     int // 0: any number
-		want                       string
+		shop      shop
+		duration  time.Duration
+		gates     gates
+		interrupt bool
+		faults    int // 0: any number
+		want      string
 	}{
 		"passes":                  {faults: 4},
 		"a deviation":             {gates: gates{deviation: errors.New("1 deviation")}, want: "1 deviation"},
 		"no step after one fault": {shop: shop{silent: "pause b"}, faults: 4, want: "nothing was checked after 1 of 4 faults"},
 		"a slow start":            {shop: shop{silent: "kill b"}, gates: gates{deviation: errors.New("1 deviation")}, want: "1 deviation, and nothing was checked after 1 of 4 faults"},
-		"a blind spot":            {gates: gates{unchecked: errors.New("never ran")}},
-		"a blind spot that fails": {gates: gates{unchecked: errors.New("never ran")}, failOnUnchecked: true, want: "never ran"},
+		"a blind spot":            {gates: gates{unchecked: errors.New("a race")}, want: "a race"},
 		"a fault fails":           {shop: shop{failing: "kill a"}, want: "kill of a: no such process"},
 		"a fault stays":           {shop: shop{failing: "undo kill a"}, want: "undo the fault: no such process"},
 		"no time for a fault":     {duration: time.Second, want: "no fault was made"},
 		"time for one fault":      {duration: 6 * time.Second, faults: 1},
-		"an interrupt":            {interrupt: true, faults: 1},
+		"an interrupt":            {interrupt: true, faults: 1, want: "was interrupted"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
@@ -80,12 +80,12 @@ func TestDrillWithoutLoad(t *testing.T) {
 			}
 			d := &serviceDrill{
 				breaker: s, now: func() time.Duration { return time.Since(start) }, steps: func() (uint64, error) { return s.steps, nil }, tell: func(drill.Fault) {},
-				flags: &drillFlags{faults: []string{"kill", "pause"}, count: 4, hold: 5 * time.Second, settle: 5 * time.Second, duration: c.duration, failOnUnchecked: c.failOnUnchecked},
+				flags: &drillFlags{faults: []string{"kill", "pause"}, count: 4, hold: 5 * time.Second, settle: 5 * time.Second, duration: c.duration, gate: wholeGate},
 			}
 			report := &drill.Report{Deviations: &drill.Deviations{}}
-			err := d.conclude(report, c.gates, d.run(ctx))
-			if (err != nil) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) || drillReport(report).OK != (err == nil) {
-				t.Errorf("%s: %v, ok %v; want %q", name, err, report.OK, c.want)
+			err := d.conclude(report, &c.gates, cmp.Or(d.run(ctx), interruption(ctx)))
+			if (err != nil) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) {
+				t.Errorf("%s: %v, want %q", name, err, c.want)
 			}
 			if c.faults != 0 && len(d.faults) != c.faults || len(s.calls) != 2*len(d.faults) || len(slices.Compact(slices.Sorted(slices.Values(s.calls)))) != len(s.calls) {
 				t.Errorf("%s: %q, want each fault once, and undone", name, s.calls)

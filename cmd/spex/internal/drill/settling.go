@@ -90,20 +90,48 @@ func (d *drillWatch) awaitSettled(ctx context.Context, a *cli.App) bool {
 	return true
 }
 
-// countLater counts the findings that have come since awaitSettled began, and may fail the gate.
-func (d *drillWatch) countLater(ctx context.Context) int {
+// countLater counts the findings of each specification that have come since awaitSettled began, and may fail the gate.
+func (d *drillWatch) countLater(ctx context.Context) map[specName]int {
 	later := d.young.later()
 	if len(later) == 0 {
-		return 0
+		return nil
 	}
 	list, err := readStanding(ctx, d.options, d.only)
-	if err != nil || list == nil {
-		return len(later)
+	counts := map[specName]int{}
+	for _, r := range later {
+		one := drill.Deviation{Namespace: r.GetNamespace(), Spec: r.GetSpec(), ID: r.GetDeviationId(), Kind: view.KindName(r.GetKind())}
+		if err != nil || !list.excuses(one) {
+			counts[specName{one.Namespace, one.Spec}]++
+		}
 	}
-	return len(slices.DeleteFunc(later, func(r *spexv1.Report) bool {
-		kind := view.KindName(r.GetKind())
-		return list.excuses(drill.Deviation{Namespace: r.GetNamespace(), Spec: r.GetSpec(), ID: r.GetDeviationId(), Kind: kind})
-	}))
+	return counts
+}
+
+// waitingKinds are the kinds of entries that count the steps which are not judged yet.
+var waitingKinds = []string{triage.Held, triage.Pending}
+
+// awaitJudged waits until the steps that wait now are judged, as long as patience and ctx allow. Those that wait after that came after the
+// faults, and do not fail the drill: under traffic, some always do.
+func (d *drillWatch) awaitJudged(ctx context.Context, patience time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	began := d.elapsed()
+	waits := func(b *spexv1.BlindSpot) bool {
+		return slices.Contains(waitingKinds, b.GetKind()) && (b.GetFirstTime() == nil || d.at(b.GetFirstTime().AsTime()) <= began)
+	}
+	for {
+		list, err := readStanding(ctx, d.options, d.only)
+		if err != nil || !d.isAboutInstances(list) {
+			return // gates reports the error if it lasts
+		}
+		if !slices.ContainsFunc(list.specs, func(key specName) bool { return slices.ContainsFunc(list.lists[key].GetBlindSpots(), waits) }) {
+			d.notes = waitingKinds
+			return
+		}
+		if signal.Sleep(ctx, searchPause) != nil {
+			return
+		}
+	}
 }
 
 // settledUntil returns the time up to which the findings of a specification have settled, or the zero time if a shard does not say.

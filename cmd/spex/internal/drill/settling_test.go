@@ -44,9 +44,9 @@ func TestADrillCountsNoWithdrawnFinding(t *testing.T) {
 
 func TestADrillFailsForAStoppedRelayAndNotForItsFindings(t *testing.T) {
 	key := specName{"shop", "plan"}
-	for source, want := range map[string]string{"outbox.till": `"outbox.till" has not been read`, "log": "1 deviation during the faults"} {
+	for source, want := range map[string]string{"outbox.till": `"outbox.till" has not been read`, "log": "1 deviation during the drill"} {
 		d := newDrillWatch(time.Now, nil)
-		d.before, d.inFaults[drill.Deviation{}] = &standing{}, 1
+		d.before, d.seen[drill.Deviation{}] = &standing{}, 1
 		after := &standing{specs: []specName{key}, lists: map[specName]*spexv1.ListDeviationsResponse{key: {
 			Checked: []*spexv1.Checked{{Steps: 9}}, BlindSpots: []*spexv1.BlindSpot{{Kind: "source_behind", Reason: "not_read", Source: source}},
 		}}}

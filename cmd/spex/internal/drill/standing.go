@@ -4,17 +4,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/drill"
 	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/text/wording"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // specName names a specification of the cluster.
 type specName struct{ namespace, name string }
+
+func (n specName) String() string { return n.namespace + "/" + n.name }
 
 // standing is the list of deviations of each specification that is not the drill's. It is nil if the server has no such list.
 type standing struct {
@@ -92,10 +98,20 @@ func (s *standing) since(before *standing) (lines []string, sum uint64) {
 	return lines, sum
 }
 
-// gate returns why the lists fail a gate, or nil. If no transition was checked since an earlier standing, idle is set, and the error
-// has the text noStep.
-func (s *standing) gate(g triage.Gates, before *standing, noStep string) (idle bool, err error) {
-	scope := triage.Scope{Watched: true, NoTransition: noStep}
+// hasTraffic reports whether a specification has got a step since an earlier standing, even one that was not checked.
+func (s *standing) hasTraffic(before *standing) bool {
+	received := func(s *standing, key specName) uint64 {
+		n, _ := s.counts(key)
+		for _, account := range s.lists[key].GetAccounts() {
+			n += account.GetReceived()
+		}
+		return n
+	}
+	return slices.ContainsFunc(s.specs, func(key specName) bool { return received(s, key) > received(before, key) })
+}
+
+// gate returns why the lists fail a gate, and the first reason as an error. Only the steps since an earlier standing count as checked.
+func (s *standing) gate(g triage.Gates, scope triage.Scope, before *standing) (triage.Reasons, error) {
 	var lists []*spexv1.ListDeviationsResponse
 	for _, key := range s.specs {
 		lists = append(lists, s.lists[key])
@@ -103,13 +119,45 @@ func (s *standing) gate(g triage.Gates, before *standing, noStep string) (idle b
 	}
 	reasons := triage.Decide(g, scope, lists...)
 	if len(reasons) == 0 {
-		return false, nil
+		return nil, nil
 	}
 	if why := reasons.Idle(); why != "" {
-		return true, cli.AnswerNo("%s", why)
+		return reasons, cli.AnswerNo("%s", why)
 	}
-	key := s.specs[reasons[0].List]
-	return false, cli.AnswerNo("%s/%s: %s", key.namespace, key.name, reasons.Text())
+	return reasons, cli.AnswerNo("%s: %s", s.specs[reasons[0].List].String(), reasons.Text())
+}
+
+// uncheckedLines describes each entry under NOT CHECKED that is among the reasons, also if it began before the drill.
+func (s *standing) uncheckedLines(reasons triage.Reasons) (lines []string) {
+	for _, key := range s.specs {
+		var ids []string
+		for _, b := range s.lists[key].GetBlindSpots() {
+			if !reasons.HasBlindSpot(b) {
+				continue
+			}
+			words := slices.Compact([]string{b.GetText(), triage.Evidence(b), b.GetAdvice()})
+			if b.GetId() != "" {
+				words = slices.Insert(words, 0, b.GetId()+":")
+			}
+			words = slices.DeleteFunc(words, func(text string) bool { return text == "" })
+			lines = append(lines, safetext.Visible(fmt.Sprintf("NOT CHECKED: %s: %s", key, strings.Join(words, " "))))
+			if b.GetKind() == triage.NotAwaited {
+				ids = append(ids, b.GetId())
+			}
+		}
+		if len(ids) > 0 {
+			const mark = "    spex deviations mark known %s --namespace %s --owner TEAM --note 'too long for a drill'"
+			lines = append(lines, "  To let drills pass without this wait, run once:", fmt.Sprintf(mark, strings.Join(ids, " "), view.ShellWord(key.namespace)))
+		}
+	}
+	return lines
+}
+
+// knows reports whether an entry of the drill's own is marked known.
+func (s *standing) knows(key specName, entry *spexv1.BlindSpot) bool {
+	return slices.ContainsFunc(s.lists[key].GetMarkedBlindSpots(), func(b *spexv1.BlindSpot) bool {
+		return b.GetId() == entry.GetId() && b.GetState() == triage.Known
+	})
 }
 
 // excuses reports whether the list says that a deviation fails no gate: it is known, withdrawn, or accepted by on_error.

@@ -1,8 +1,8 @@
 # 'helm test' asks whether all is well, and then sends steps for a few seconds and checks each answer. It compares no
-# replicas: other programs may use the cluster.
+# replicas, and judges no other specification: other programs may use the cluster.
 {{- range $name, $args := dict
   "status" (list "cluster" "status" "--check" "--timeout" "60s")
-  "drill" (list "drill" "--duration" "5s" "--compare=false" "--namespace" "helm-test") }}
+  "drill" (list "drill" "--duration" "5s" "--compare=false" "--fail-on-deviation=false" "--namespace" "helm-test") }}
 ---
 apiVersion: v1
 kind: Pod
