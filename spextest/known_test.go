@@ -41,7 +41,7 @@ rules: [{name: covered, action: refund, require: sum.refund.amount + data.amount
 		"a broken rule":                      {tests: paid(func() { take("refund", amount("amount", "120")) })},
 		"a renamed field":                    {tests: paid(func() { take("refund", amount("cents", "12000")) })},
 		"a refused step":                     {tests: paid(stray)},
-		"an adopted fixture":                 {tests: func() { take("refund", amount("amount", "0"), client.WithAdopt("sale")) }},
+		"an adopted fixture":                 {tests: func() { take("refund", amount("amount", "40"), client.WithAdopt("sale")) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -59,7 +59,7 @@ rules: [{name: covered, action: refund, require: sum.refund.amount + data.amount
 				return out.String()
 			}
 			failed := run(1, "[id ", tc.tests)
-			id := regexp.MustCompile(`(?:Known\("|DEVIATION: .*\[id )(\w+)`).FindStringSubmatch(failed)[1]
+			id := regexp.MustCompile(`(?:Known\("|: DEVIATION: .*\[id )(\w+)`).FindStringSubmatch(failed)[1]
 			run(0, "known: ", tc.tests, id)
 			run(0, "nothing that can be known under "+id, paid(func() {}), id) // also reads the model of the run before
 			run(1, "[deliver]", func() {

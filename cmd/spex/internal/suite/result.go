@@ -139,6 +139,18 @@ func (o *Options) openDeadlines(s standing) (findings []findingJSON) {
 	return findings
 }
 
+// noteOf returns the one line that stands for a note about what the tests lack, or "" for any other entry.
+func noteOf(b *spexv1.BlindSpot) string {
+	switch {
+	case !scope.IsNote(b):
+	case b.GetKind() == triage.RuleNeverRan:
+		return fmt.Sprintf("no test has decided the rule %q", b.GetRule())
+	case b.GetKind() == triage.NoSteps:
+		return "no test has taken a step"
+	}
+	return ""
+}
+
 // drawing returns the function that writes the result for people.
 func (o *Options) drawing(all []standing) func(io.Writer, cli.Painter) {
 	label := "Not judged without --expire-deadlines"
@@ -151,15 +163,11 @@ func (o *Options) drawing(all []standing) func(io.Writer, cli.Painter) {
 				cli.Printf(w, "\n%s\n", p.Paint(cli.Header, "namespace "+s.namespace))
 			}
 			list := proto.CloneOf(s.list)
-			list.BlindSpots = slices.DeleteFunc(list.BlindSpots, scope.IsNote)
+			list.BlindSpots = slices.DeleteFunc(list.BlindSpots, func(b *spexv1.BlindSpot) bool { return noteOf(b) != "" })
 			view.DrawDeviations(w, p, list, view.ListStyle{ShowSpec: true, Final: true})
 			for _, b := range s.list.GetBlindSpots() {
-				switch {
-				case !scope.IsNote(b):
-				case b.GetRule() != "":
-					cli.Printf(w, "Note: %s: no test has decided the rule %q\n", b.GetSpec(), b.GetRule())
-				default:
-					cli.Printf(w, "Note: %s: no test has taken a step\n", b.GetSpec())
+				if note := noteOf(b); note != "" {
+					cli.Printf(w, "Note: %s: %s\n", b.GetSpec(), note)
 				}
 			}
 			for _, open := range o.openDeadlines(s) {
