@@ -43,7 +43,7 @@ type ingestOptions struct {
 	specs                          []string
 	comparing                      source.Comparing
 	overrides                      mapping.Overrides
-	outbox                         OutboxOptions
+	outbox                         outboxOptions
 }
 
 // minCompareRate keeps the pause after a query far below the time for which a snapshot may be idle.

@@ -14,8 +14,8 @@ import (
 	"github.com/spexio/spex/internal/text/safetext"
 )
 
-// OutboxOptions choose an outbox in the place of a mapping.
-type OutboxOptions struct {
+// outboxOptions choose an outbox in the place of a mapping.
+type outboxOptions struct {
 	// Table is empty without an outbox.
 	Table string
 
@@ -23,7 +23,7 @@ type OutboxOptions struct {
 	specs []string
 }
 
-func (o *OutboxOptions) flags(cmd *cobra.Command) {
+func (o *outboxOptions) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&o.Table, "outbox", "", "in the place of MAPPING: deliver and delete the steps in this `table` of the database at "+outbox.URLVariable)
 	f.StringVar(&o.name, "outbox-name", "", "`name` that tells this outbox from others (default: that of the database)")
@@ -31,7 +31,7 @@ func (o *OutboxOptions) flags(cmd *cobra.Command) {
 }
 
 // checkArguments wants either an outbox or a mapping.
-func (o *OutboxOptions) checkArguments(cmd *cobra.Command, args []string) error {
+func (o *outboxOptions) checkArguments(cmd *cobra.Command, args []string) error {
 	switch {
 	case o.Table != "" && len(args) > 0:
 		return cli.Usagef("an outbox needs no mapping: leave out %q, or --outbox", args[0])
@@ -44,7 +44,7 @@ func (o *OutboxOptions) checkArguments(cmd *cobra.Command, args []string) error 
 }
 
 // Mapping returns the mapping that stands for the outbox.
-func (o *OutboxOptions) Mapping(a *cli.App) (*mapping.Mapping, error) {
+func (o *outboxOptions) Mapping(a *cli.App) (*mapping.Mapping, error) {
 	table, err := outbox.NewTable(o.Table, a.Env)
 	if err != nil {
 		return nil, cli.Usagef("--outbox: %v", err)
