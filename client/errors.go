@@ -264,7 +264,7 @@ func rejection(r *spexv1.StepResponse) error {
 	return nil
 }
 
-// deviates reports whether a step is stored and judged, and is not ok.
+// deviates reports whether a step is stored and judged, and is neither ok nor merely unchecked.
 func deviates(r *spexv1.StepResponse) bool {
 	switch r.GetConformance() {
 	case ConformanceNew, ConformanceUnclear, ConformanceForbidden:

@@ -43,6 +43,8 @@ type (
 const (
 	// ConformanceOK: the specification allows the step, or somebody has accepted it.
 	ConformanceOK = conformance.OK
+	// ConformanceUnchecked: no deviation is proved, but the step is a possible deviation, or was not fully checked. It is no error.
+	ConformanceUnchecked = conformance.Unchecked
 	// ConformanceNew: the specification allows the step, and the sealed model did not have it.
 	ConformanceNew = conformance.New
 	// ConformanceForbidden: the specification does not allow the step, or the step breaks a rule.

@@ -80,6 +80,8 @@ type InstanceView struct {
 	possibleDeviations possible.List
 	// resynced is set if the instance is known to have had a resync after a gap of its source.
 	resynced bool
+	// unplaced is set if a step came too late to get its rank, and was judged at the end of the history.
+	unplaced bool
 	// latestSeq is the step that happened last, and timedOutSeq the last step whose timeout was reported.
 	latestSeq   uint64
 	timedOutSeq uint64
@@ -120,7 +122,7 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 	version.AddFindings(&s.Outcome, st, v.Key.ID, v.versionSpans)
 	s.RunViolation, s.Allowed = version.ViolationMessage(run.ViolationProvedBy(seq)), s.Conformance == conformance.New
 	s.EventTime, s.Data = judge.EventTime(st.EventTime), st.Data
-	s.Stamp = st.Stamp
+	s.Stamp, s.Doubt = st.Stamp, doubtAboutTime(st, seq, v.rules.GetImpossibleSeq(), v.unplaced)
 	s.Place, s.Late, s.ToldTwice = v.history.Rank(seq), st.Late(), st.HasFlag(judge.ReportedTwice)
 	if own := v.possibleDeviations.At(seq); len(own) > 0 {
 		s.possible = new(v.possibleInWords(own, func(*possible.Deviation) uint64 { return seq }))
@@ -154,6 +156,8 @@ type StepView struct {
 	// Stamp says where the step came from, such as its sender and the sender's release.
 	Stamp provenance.Stamp
 	judge.Outcome
+	// Doubt says why the step is not fully checked, beyond what its findings and possible deviations say. It is empty if there is no such reason.
+	Doubt string
 	// TimedOut is set if the step after this one did not come within the timeout.
 	TimedOut  bool
 	Verdict   typesv1.Verdict

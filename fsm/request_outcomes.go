@@ -90,8 +90,8 @@ func (oc *requestOutcomeCounter) countBeginning(c *statev1.InitInstance, res mac
 	oc.count(step, outcome)
 }
 
-// countStep counts the outcome of a step with the result res. It leaves out what spex ingest counts itself: its refused steps, and the
-// source records that it could not map.
+// countStep counts the outcome of a step with the result res, and tells the sender if that is unchecked. It leaves out what spex ingest
+// counts itself: its refused steps, and the source records that it could not map.
 func (oc *requestOutcomeCounter) countStep(c *statev1.Step, res machine.Result) {
 	if res.Err != nil && c.GetObservation().GetReading() != nil { // only spex ingest knows which of its refusals are final
 		return
@@ -99,7 +99,11 @@ func (oc *requestOutcomeCounter) countStep(c *statev1.Step, res machine.Result) 
 	if isSkipped(c) { // spex ingest itself counts a source record that it could not map
 		return
 	}
-	oc.count(c, oc.outcomeOf(c, res))
+	outcome := oc.outcomeOf(c, res)
+	if answer, _ := res.Value.(*StepResult); answer != nil && outcome.IsUnchecked() {
+		answer.Doubt = cmp.Or(answer.Doubt, uncheckedTexts[outcome])
+	}
+	oc.count(c, outcome)
 }
 
 // outcomeOf returns what became of the request that is being applied, by its result. It returns ledger.Unaccounted if nothing tells.

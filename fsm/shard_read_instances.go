@@ -243,7 +243,7 @@ func (s *Shard) viewOf(r *judge.InstanceRecord) *InstanceView {
 		positions: r.Positions.Clone(), rows: in.Rows, OrderUnknown: in.OrderUnknown, latestSeq: in.Latest(),
 		LacksStep: len(in.Missing) > 0 || in.Possible.GetExcused() || in.Possible.GetUnplaced(), missing: in.Missing,
 		StateUnknown:       judge.FaultExcuser{Version: s.judge.Spec(in.Spec), In: in}.StateUnknown(),
-		possibleDeviations: in.PossibleDeviations(), resynced: in.Possible.GetResynced(),
+		possibleDeviations: in.PossibleDeviations(), resynced: in.Possible.GetResynced(), unplaced: in.Possible.GetUnplaced(),
 		Key: r.Key, Incarnation: in.Incarnation, Spec: in.Spec, CreatedAt: time.Unix(0, in.CreatedAt),
 		Seq: in.Seq, State: in.State, OffModel: in.OffModel, Awaiting: in.Awaiting,
 		FirstKept: in.History.First, history: in.History, run: in.Run, rules: rules.Clone(in.Rules),

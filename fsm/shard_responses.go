@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -27,8 +28,10 @@ type StepResult struct {
 	// a retry if neither the history nor the request window has the step any longer.
 	From, Action, State string
 	judge.Outcome
-	// Verdict says how the step compares with the model of its specification. Users see the embedded field Conformance instead.
+	// Verdict says how the step compares with the model of its specification. Users see ShownConformance instead.
 	Verdict typesv1.Verdict
+	// Doubt says why the request is not fully checked, beyond what the findings of its step say. It is empty if there is no such reason.
+	Doubt string
 	// Effect says what the request did to its instance, such as adding a step or changing nothing. With EFFECT_UNCHANGED and all higher
 	// values it stored no step, and Ref names the last step of the instance, if any.
 	Effect typesv1.Effect
@@ -254,6 +257,9 @@ func (s *Shard) fillResponse(res *StepResult, rec *judge.InstanceRecord, e reque
 	if e.Broken {
 		res.Conformance, res.Rejected = conformance.Forbidden, res.Rejected || judge.RejectsRule(definition.GetErrorPolicy())
 	}
+	if live && res.Conformance == conformance.OK {
+		res.Doubt = s.doubtAboutRequest(rec, res)
+	}
 	res.Allowed = res.Conformance == conformance.New
 	if res.Judgement != nil || res.Rejected || res.Allowed || res.RunViolation.GetFoundSeq() == e.Seq {
 		s.addContext(rec, res)
@@ -399,6 +405,7 @@ func (s *Shard) answerNoStep(res *StepResult, key machine.Key, rec *judge.Instan
 	*res = StepResult{
 		Ref: machine.StepRef{Key: key, Incarnation: e.Incarnation, Seq: e.Seq}, State: e.From, Effect: typesv1.Effect(e.Effect),
 		Outcome: judge.Outcome{Conformance: conformance.OK}, Verdict: typesv1.Verdict_VERDICT_OK, Index: e.Index,
+		Doubt: uncheckedTexts[ledger.Outcome(e.Effect)],
 	}
 	if e.Seq == 0 || e.Incarnation != rec.Incarnation {
 		return

@@ -31,7 +31,10 @@ var (
 )
 
 // Conformances are the keys of Counts.Conformance, from good to bad.
-var Conformances = []string{client.ConformanceOK, client.ConformanceNew, client.ConformancePending, client.ConformanceUnclear, client.ConformanceForbidden}
+var Conformances = []string{
+	client.ConformanceOK, client.ConformanceUnchecked, client.ConformanceNew, client.ConformancePending, client.ConformanceUnclear,
+	client.ConformanceForbidden,
+}
 
 // Collector returns the metrics of the run.
 func (p *Pipeline) Collector() prometheus.Collector { return collector{p} }

@@ -59,7 +59,7 @@ type Instance struct {
 	Held int
 	// Terminal is set when neither the specification nor the model continues from the state.
 	Terminal bool
-	// Conformance is the worst one of the steps: "ok", "new", "pending", "unclear" or "forbidden".
+	// Conformance is the worst one of the steps: "ok", "unchecked", "new", "pending", "unclear" or "forbidden".
 	Conformance string
 	// TimedOut is set from a timeout until the next step.
 	TimedOut bool

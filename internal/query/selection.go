@@ -170,7 +170,7 @@ func InstanceOf(c fsm.Candidate, now time.Time) *Instance {
 		Created: c.CreatedAt, Updated: c.UpdatedAt, Age: max(0, now.Sub(c.UpdatedAt)),
 		EventTime: happened, EventAge: max(0, now.Sub(happened)), HasEventTime: !c.EventTime.IsZero(),
 		OffModel: c.OffModel, Awaiting: c.Awaiting, Held: len(c.Held), Terminal: c.Terminal,
-		Conformance: c.Conformance, TimedOut: c.TimedOut, Lost: len(c.Lost),
+		Conformance: c.ShownConformance(), TimedOut: c.TimedOut, Lost: len(c.Lost),
 		BrokenRules: broken, OverdueRules: overdue, UncheckedRules: unchecked, Overdue: c.Overdue(),
 		OrderUnknown: c.OrderUnknown, ImpossibleTime: c.ImpossibleTime(), LacksStep: c.LacksStep, StateUnknown: c.StateUnknown,
 		PossibleDeviations: possible, LostCommit: len(c.LostCommits()) > 0,

@@ -91,6 +91,14 @@ var explainedSince = map[string]string{
 
 const onlyFit = `in that state specification "meter" allows only "fit".`
 
+// hasDoubt reports whether a step or an instance has a possible deviation, or something that was not checked. Until v0.8.0, it was ok.
+func hasDoubt(object map[string]any) bool {
+	list := func(v any) []any { l, _ := v.([]any); return l }
+	isUnchecked := func(f any) bool { return f.(map[string]any)["kind"] == "REPORT_KIND_RULE_UNCHECKED" }
+	notChecked, _ := object["not_checked"].(map[string]any)
+	return len(list(notChecked["reasons"]))+len(list(object["possible_deviations"])) > 0 || slices.ContainsFunc(list(object["findings"]), isUnchecked)
+}
+
 // lost lists where an answer lacks or changes something that the earlier one had. New fields are fine.
 func lost(path string, before, now any) (list []string) {
 	switch before := before.(type) {
@@ -99,6 +107,9 @@ func lost(path string, before, now any) (list []string) {
 		for field, value := range before {
 			if text, _ := now[field].(string); text != "" && value != "" && isRewritten(before, field) {
 				continue
+			}
+			if field == "conformance" && value == "ok" && hasDoubt(now) {
+				value = "unchecked"
 			}
 			if !changing[field] {
 				list = append(list, lost(path+"."+field, value, now[field])...)

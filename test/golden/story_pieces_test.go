@@ -67,7 +67,7 @@ func piecesQuestions() (list []call) {
 }
 
 // wantPieces checks what only new steps show of piecesStory: the totals of the long instance after a late step, the move to the heir,
-// and that a step whose commit was lost may be taken again.
+// and that a step whose commit was lost is only a possible deviation when it is taken again.
 func wantPieces(t *testing.T, address string) {
 	t.Helper()
 	want := func(c call, fields map[string]any) { wantAnswer(t, address, c, fields) }
@@ -76,5 +76,5 @@ func wantPieces(t *testing.T, address string) {
 	want(carded(longCard, 10*loans+10, `"action": "return", "data": {"books": 10}`), ok)
 	want(carded(longCard, 10*loans+20, `"action": "return", "data": {"books": 1}`), map[string]any{"conformance": "forbidden"})
 	want(carded("resting", 10, `"action": "renew"`), map[string]any{"conformance": "ok", "spec_version": "2"})
-	want(carded("undone", 10, `"action": "activate", "reading": {"outbox": 7, "round": 3}`), map[string]any{"conformance": "ok"})
+	want(carded("undone", 10, `"action": "activate", "reading": {"outbox": 7, "round": 3}`), map[string]any{"conformance": "unchecked"})
 }

@@ -66,11 +66,13 @@ type Finding struct {
 }
 
 // Events counts events by conformance.
-type Events struct{ OK, New, Unclear, Forbidden, Refused int64 }
+type Events struct{ OK, Unchecked, New, Unclear, Forbidden, Refused int64 }
 
 // Count counts an event with a conformance, unless that is ok: callers compute OK as the rest.
 func (e *Events) Count(c string) {
 	switch c {
+	case conformance.Unchecked:
+		e.Unchecked++
 	case conformance.New:
 		e.New++
 	case conformance.Unclear:
@@ -81,6 +83,7 @@ func (e *Events) Count(c string) {
 }
 
 func (e *Events) add(o Events) {
+	e.Unchecked += o.Unchecked
 	e.OK, e.New, e.Unclear, e.Forbidden, e.Refused = e.OK+o.OK, e.New+o.New, e.Unclear+o.Unclear, e.Forbidden+o.Forbidden, e.Refused+o.Refused
 }
 
@@ -148,7 +151,7 @@ func (j *Judge) check(trial *fsm.Trial, c eventlog.Case, end time.Time) Result {
 		reached = p.Reached(stored - 1)
 	}
 	res.Repeats = j.reading.Repeats(&p, reached)
-	res.Events.OK = int64(reached) - res.Repeats.Count - res.Events.New - res.Events.Unclear - res.Events.Forbidden
+	res.Events.OK = int64(reached) - res.Repeats.Count - res.Events.Unchecked - res.Events.New - res.Events.Unclear - res.Events.Forbidden
 	res.Events.Refused = int64(len(c.Events) - reached)
 	if refusal != "" {
 		f := p.finding(uint64(stored) + 1)
@@ -265,7 +268,7 @@ func (p *Plan) finding(seq uint64) Finding {
 // add adds what the shard says about a step.
 func (res *Result) add(p *Plan, s *fsm.Checked) {
 	if s.Seq > 1 && p.Counts(int(s.Seq-2)) {
-		res.Events.Count(s.Conformance)
+		res.Events.Count(s.ShownConformance())
 	}
 	at := p.finding(s.Seq)
 	at.Step = model.Transition{From: s.From, Action: s.Action, To: s.State}

@@ -59,7 +59,7 @@ func (s *Summary) keyOf(f *Finding) ledger.Key {
 // headline counts the events as steps, which is what programs expect.
 func (s *Summary) List() *spexv1.ListDeviationsResponse {
 	e := s.Events
-	return s.list(e.OK + e.New + e.Unclear + e.Forbidden)
+	return s.list(e.OK + e.Unchecked + e.New + e.Unclear + e.Forbidden)
 }
 
 // Headline sums up the list for people. It counts the beginnings too, as the numbers of steps in explanations do.

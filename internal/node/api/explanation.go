@@ -74,9 +74,6 @@ func (w *originWords) of(o judge.Outcome, j *typesv1.Judgement) string {
 	return w.text
 }
 
-// outOfOrder explains EFFECT_OUT_OF_ORDER.
-const outOfOrder = "The step is dropped, and counts as not checked: the instance has taken a later step, and this one cannot take its place before that."
-
 // explainMove returns, with a leading blank, the sentences for a forbidden step that is not where it arrived, since a wrong clock
 // may be to blame. late says that the step has passed others, and passed that others have passed it.
 func explainMove(c string, late, passed bool) string {

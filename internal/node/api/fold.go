@@ -25,7 +25,7 @@ func addFolds(v *fsm.InstanceView, page []*spexv1.Step) {
 		s.Fold = f
 		for _, seq := range f.Seqs { // some may be on another page
 			step, _ := v.Step(seq)
-			f.Conformance = conformance.Worse(f.Conformance, step.Conformance)
+			f.Conformance = conformance.Worse(f.Conformance, step.ShownConformance())
 		}
 	}
 }

@@ -27,7 +27,7 @@ func Instance(shard uint32, v *fsm.InstanceView) *spexv1.Instance {
 		Namespace: v.Key.Namespace, Id: v.Key.ID, Incarnation: v.Incarnation, Spec: v.Spec.Name, SpecVersion: v.Spec.Version,
 		State: v.State, Seq: v.Seq, Meta: v.Meta, CreatedAt: timestamppb.New(v.CreatedAt), UpdatedAt: timestamppb.New(v.UpdatedAt),
 		OffModel: v.OffModel, Awaiting: v.Awaiting, Shard: shard, TimedOut: v.TimedOut, RunViolation: v.RunViolation,
-		Conformance: v.Conformance, Lost: uint32(len(v.Lost)), Adopted: v.Adopted, Positions: v.Positions(), PositionTimes: positionTimes(v.PositionTimes()),
+		Conformance: v.ShownConformance(), Lost: uint32(len(v.Lost)), Adopted: v.Adopted, Positions: v.Positions(), PositionTimes: positionTimes(v.PositionTimes()),
 	}
 	m.Deadline, m.PruneAt = timeOf(v.Deadline), timeOf(v.PruneAt)
 	m.BrokenRules, m.OverdueRules, m.UncheckedRules = v.Rules()

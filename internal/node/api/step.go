@@ -1,12 +1,13 @@
 package api
 
 import (
+	"cmp"
+
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/spec"
-	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/internal/wire/refusal"
@@ -74,18 +75,15 @@ func StepResponse(shard uint32, r *fsm.StepResult) *spexv1.StepResponse {
 		FromState: r.From, Action: r.Action, State: r.State, Verdict: r.Verdict, Judgement: judgement(r.Judgement),
 		Rejected: r.Rejected, Duplicate: r.Duplicate, OffModel: r.OffModel, RunViolation: r.RunViolation,
 		Spec: r.Spec.Name, SpecVersion: r.Spec.Version, ModelVersion: r.ModelVersion, Shard: shard, Index: r.Index,
-		Allowed: r.Allowed, Held: held(r.Held), Conformance: r.Conformance, Origin: r.Origin, Effect: r.Effect, Kind: r.Kind, Reading: r.Reading,
+		Allowed: r.Allowed, Held: held(r.Held), Conformance: r.ShownConformance(), Origin: r.Origin, Effect: r.Effect, Kind: r.Kind, Reading: r.Reading,
 		Findings: r.Findings.List(), BrokenRules: r.Findings.Rules(rules.Broken), UncheckedRules: r.Findings.Rules(rules.Unchecked),
 		Late: r.Late, Revisable: r.Revisable, WithdrawnSeqs: r.Withdrawn(),
 	}
 	var origins originWords
-	switch {
-	case r.Held != nil:
+	if r.Held != nil {
 		m.Explanation = explainHeld(r.Held)
-	case r.Effect == typesv1.Effect_EFFECT_OUT_OF_ORDER && r.Conformance != conformance.Forbidden:
-		m.Explanation = outOfOrder
-	default:
-		m.Explanation = origins.explain(r.Outcome, m.Judgement) + explainMove(r.Conformance, r.Late, false)
+	} else {
+		m.Explanation = cmp.Or(origins.explain(r.Outcome, m.Judgement), r.Doubt) + explainMove(r.Conformance, r.Late, false)
 	}
 	if c := r.Context; c != nil {
 		m.Meta, m.LastSteps = c.Meta, make([]*spexv1.Step, len(c.LastSteps))
@@ -101,11 +99,11 @@ func Step(s fsm.StepView) *spexv1.Step { return step(&s, new(originWords)) }
 
 func step(s *fsm.StepView, origins *originWords) *spexv1.Step {
 	j := judgement(s.Judgement)
-	explanation := origins.explain(s.Outcome, j) + explainMove(s.Conformance, s.Late, s.Place > s.Seq)
+	explanation := cmp.Or(origins.explain(s.Outcome, j), s.Doubt) + explainMove(s.Conformance, s.Late, s.Place > s.Seq)
 	return &spexv1.Step{
 		Seq: s.Seq, FromState: s.From, Action: s.Action, State: s.State, Time: timestamppb.New(s.Time), EventTime: timeOf(s.EventTime),
 		Verdict: s.Verdict, Judgement: j, RunViolation: s.RunViolation, Allowed: s.Allowed,
-		Conformance: s.Conformance, Explanation: explanation, Origin: s.Origin, TimedOut: s.TimedOut,
+		Conformance: s.ShownConformance(), Explanation: explanation, Origin: s.Origin, TimedOut: s.TimedOut,
 		Data: s.Data.Map(), Findings: s.Findings.List(), Kind: s.Kind,
 		Place: s.Place, Late: s.Late, Revision: s.Revision, ToldTwice: s.ToldTwice,
 		Sender: s.Stamp.Sender(), TraceId: s.Stamp.Fields().Trace, Transaction: s.Stamp.Transaction(),

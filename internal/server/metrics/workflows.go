@@ -12,7 +12,7 @@ import (
 const otherSpecs = "(other)"
 
 var (
-	steps     = describe("steps_total", "Steps and initialisations by their final conformance: ok, new, unclear or forbidden. The node that leads the shard counts them: add up all nodes.", "namespace", "specification", "conformance")
+	steps     = describe("steps_total", "Steps and initialisations by their final conformance: ok, new, unclear or forbidden. Unchecked steps count as ok here. The node that leads the shard counts them: add up all nodes.", "namespace", "specification", "conformance")
 	timeouts  = describe("timeouts_total", "Times that the next step of an instance did not come in time.", "namespace", "specification")
 	withdrawn = describe("timeouts_withdrawn_total", "Timeouts whose next step arrived late, but had happened in time.", "namespace", "specification")
 	cleared   = describe("steps_withdrawn_total", "Forbidden steps whose verdict a late step has withdrawn. spex_steps_total still counts them as forbidden.", "namespace", "specification")

@@ -1,5 +1,5 @@
-// Package conformance says in one word whether a step was fine. Of is the only function that decides it: everything
-// that shows a step passes its result on. State machines store some results, so a change needs a feature level.
+// Package conformance says in one word whether a step was fine. Of decides whether it deviates. State machines store some of its
+// results, so a change of it needs a feature level. Shown makes of such a result the word that users get.
 package conformance
 
 import (
@@ -13,6 +13,8 @@ import (
 const (
 	// OK: the specification allows the step, or somebody has accepted it.
 	OK = "ok"
+	// Unchecked: no deviation is proved, but the step is a possible deviation, or was not fully checked. It is never stored.
+	Unchecked = "unchecked"
 	// New: the specification allows the step, and the sealed model did not have it.
 	New = "new"
 	// Pending: the step is held, or not judged yet.
@@ -57,7 +59,16 @@ func Of(f Facts) string {
 	return Forbidden
 }
 
-var bySeverity = [...]string{"", OK, New, Pending, Unclear, Forbidden}
+// Shown returns the conformance that users are told, given a result of Of. unchecked is set if something about the step or the instance
+// could not be checked.
+func Shown(c string, unchecked bool) string {
+	if c == OK && unchecked {
+		return Unchecked
+	}
+	return c
+}
+
+var bySeverity = [...]string{"", OK, Unchecked, New, Pending, Unclear, Forbidden}
 
 // Severity orders conformances: the worse, the higher.
 func Severity(c string) int { return slices.Index(bySeverity[:], c) }

@@ -1567,11 +1567,11 @@ type StepResponse struct {
 	LastSteps []*Step           `protobuf:"bytes,102,rep,name=last_steps,json=lastSteps,proto3" json:"last_steps,omitempty"`
 	// Set while the step is held. A held step has no seq, and its verdict is VERDICT_PENDING.
 	Held *HeldStep `protobuf:"bytes,180,opt,name=held,proto3" json:"held,omitempty"`
-	// Whether the step was fine: "ok", "new" (allowed, and not seen before), "forbidden", "unclear"
-	// (a learned model is not enough to tell) or "pending" (held, or not judged yet). Empty for a
+	// Whether the step was fine: "ok", "unchecked" (a possible deviation, or not fully checked; never rejected), "new" (allowed, and not
+	// seen before), "forbidden", "unclear" (a learned model is not enough to tell) or "pending" (held, or not judged yet). Empty for a
 	// duplicate whose verdict is no longer kept.
 	Conformance string `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
-	// Why, in a sentence or two; empty for "ok", unless a rule is unchecked.
+	// Why, in a sentence or two; empty for "ok".
 	Explanation string `protobuf:"bytes,231,opt,name=explanation,proto3" json:"explanation,omitempty"`
 	// Set for a forbidden step that an earlier step explains.
 	Origin *v1.Origin `protobuf:"bytes,232,opt,name=origin,proto3" json:"origin,omitempty"`
@@ -2934,7 +2934,8 @@ type Instance struct {
 	HeldSince *timestamppb.Timestamp `protobuf:"bytes,181,opt,name=held_since,json=heldSince,proto3" json:"held_since,omitempty"`
 	// The missing request ids that these steps wait for, up to 16.
 	WaitsFor []string `protobuf:"bytes,182,rep,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
-	// The worst conformance of its steps, in the order ok, new, pending, unclear, forbidden.
+	// The worst conformance of its steps, in the order ok, unchecked, new, pending, unclear, forbidden. It is never "ok" if not_checked
+	// has a reason.
 	Conformance string `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
 	// How many held steps could not be applied, up to 100.
 	Lost uint32 `protobuf:"varint,231,opt,name=lost,proto3" json:"lost,omitempty"`

@@ -13,7 +13,7 @@ defmodule SpexService do
   Calls about one instance arrive in the order in which a node makes them, also asynchronous ones.
   A read sees the calls that the node made before it. `SpexService.Config` lists the options.
   """
-  alias SpexService.{Config, Error, Instances, Models, Steps, Terms}
+  alias SpexService.{Config, Error, Handler, Instances, Models, Steps, Terms}
   alias SpexService.Queue.Lanes
 
   @typedoc "A module with `use Spex.Specification`, or the name of a specification in the cluster."
@@ -61,6 +61,19 @@ defmodule SpexService do
   @doc "Like `transition/4`, but raises the error."
   @spec transition!(id(), atom(), atom(), evidence()) :: :ok
   def transition!(id, action, state, opts \\ []), do: ok!(transition(id, action, state, opts))
+
+  @doc """
+  Like `transition/4`, but returns `{:unchecked, why}` in place of `:ok` if the step is a possible deviation, or was not
+  fully checked.
+  """
+  @spec check(id(), atom(), atom(), evidence()) :: result() | {:unchecked, String.t()}
+  def check(id, action, state, opts \\ []) do
+    job = Steps.transition(id, action, state, opts)
+
+    if Config.get().disabled || Handler.blocks_lane?(),
+      do: with(:ok <- Lanes.call(job), do: {:unchecked, "The client is disabled, or has only queued the step."}),
+      else: Lanes.call(Steps.tell_unchecked(job))
+  end
 
   @doc "Like `transition/4`, but only queues the step."
   @spec transition_async(id(), atom(), atom(), evidence()) :: :ok

@@ -34,6 +34,17 @@ defmodule DataTest do
     end
   end
 
+  for module <- [SpexService, Manager] do
+    test "only check tells that a step is unchecked, under #{inspect(module)}" do
+      module = start(unquote(module))
+      assert SpexService.check(1, :pay, :paid, data: %{amount: 100}) == :ok
+      assert {:error, _} = SpexService.check(1, :refund, :paid, data: %{amount: 101})
+      assert {:unchecked, why} = SpexService.check(1, :note, :paid)
+      assert why =~ ~s("read")
+      assert module.transition!(1, :note, :paid) == :ok
+    end
+  end
+
   test "values keep their digits and their zone" do
     start(SpexService)
     zoned = %{~U[2026-03-14 09:00:00.250Z] | utc_offset: 3600, time_zone: "Europe/Berlin", zone_abbr: "CET"}

@@ -492,12 +492,8 @@ def _as_spex_error(error: Exception) -> SpexError:
 
 
 def _verdict_of(response: dict[str, Any]) -> Verdict:
-    skipped = not response["conformance"] or response["effect"] in ("EFFECT_SKIPPED", "EFFECT_OUT_OF_ORDER")
-    excused = response["conformance"] == "ok" and any(
-        finding["reason"] == "UNCHECKED_REASON_MISSING_STEP" and not finding["rule"] for finding in response["findings"]
-    )
     return Verdict(
-        conformance="unchecked" if skipped or excused else response["conformance"],
+        conformance=response["conformance"] or "unchecked",
         explanation=response["explanation"],
         state=response["state"],
         revisable=response["revisable"],

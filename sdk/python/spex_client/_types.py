@@ -67,7 +67,7 @@ class Verdict:
     """What Spex says about a step."""
 
     conformance: Literal["ok", "new", "pending", "unclear", "forbidden", "unchecked"]
-    """A step is "pending" while it waits for its causes, and "unchecked" if skipped, or explained by a missing one."""
+    """A step is "pending" while it waits for its causes, and "unchecked" if Spex can neither pass nor forbid it."""
     explanation: str
     state: str
     revisable: bool

@@ -27,11 +27,7 @@ const FINAL = new Set([
   "IMPL_MODEL_NOT_FOUND",
 ]);
 
-type Response = Omit<Verdict, "uncheckedRules"> & {
-  effect: string;
-  unchecked_rules: string[];
-  findings: { reason: string; rule: string }[];
-};
+type Response = Omit<Verdict, "uncheckedRules"> & { unchecked_rules: string[] };
 type Result = { response?: Response; error?: { reason: string; message: string } };
 
 /**
@@ -364,20 +360,9 @@ function split(entries: Entry[]): Record<"earlier" | "notes" | "later", Entry[]>
   return parts;
 }
 
-function verdictOf({
-  conformance,
-  explanation,
-  state,
-  revisable,
-  effect,
-  unchecked_rules,
-  findings,
-}: Response): Verdict {
-  const excused =
-    conformance === "ok" && findings.some(({ reason, rule }) => reason === "UNCHECKED_REASON_MISSING_STEP" && !rule);
-  const skipped = !conformance || effect === "EFFECT_SKIPPED" || effect === "EFFECT_OUT_OF_ORDER";
+function verdictOf({ conformance, explanation, state, revisable, unchecked_rules }: Response): Verdict {
   return {
-    conformance: skipped || excused ? "unchecked" : conformance,
+    conformance: conformance || "unchecked",
     explanation,
     state,
     revisable,

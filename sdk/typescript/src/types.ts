@@ -84,7 +84,7 @@ export interface RowOptions {
 
 /** What Spex says about a step. */
 export interface Verdict {
-  /** A step is "pending" while it waits for its causes, and "unchecked" if skipped, or explained by a missing one. */
+  /** A step is "pending" while it waits for its causes, and "unchecked" if Spex can neither pass nor forbid it. */
   conformance: "ok" | "new" | "pending" | "unclear" | "forbidden" | "unchecked";
   /** Why the step is not "ok". */
   explanation: string;

@@ -8,7 +8,7 @@ import { describe, test } from "node:test";
 import { Spex } from "@spexio/client";
 import { timeoutMs, until } from "./support.mjs";
 
-const response = { conformance: "ok", findings: [] };
+const response = { conformance: "ok" };
 
 const waits: Record<string, (spex: Spex, id: string) => Promise<unknown>> = {
   flush: async (spex) => assert.ok(await spex.flush(timeoutMs)),

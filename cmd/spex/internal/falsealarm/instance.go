@@ -204,7 +204,8 @@ func isOfStep(d *spexv1.DeviationInfo) bool { return d.GetKind() == triage.Step 
 func isOccurrence(d *spexv1.DeviationInfo, step *spexv1.Step) bool {
 	switch d.GetKind() {
 	case triage.Step:
-		return step.GetConformance() != conformance.OK && transitionOfStep(step) == TransitionOf(d.GetTransition())
+		deviates := conformance.Severity(step.GetConformance()) > conformance.Severity(conformance.Unchecked)
+		return deviates && transitionOfStep(step) == TransitionOf(d.GetTransition())
 	case triage.Timeout:
 		return step.GetTimedOut() && step.GetState() == d.GetInstanceState()
 	case triage.RuleBroken, triage.RuleOverdue:

@@ -32,7 +32,7 @@ type ingestJSON struct {
 	Refused       int64               `json:"refused"`        // steps that Spex refused
 	Waiting       int64               `json:"waiting"`        // steps that had no response when the run ended
 	Effects       map[string]int64    `json:"effects"`        // the other steps: `step`, `began`, `adopted`, `resynced`, `unchanged`, `already_read`, `unknown`, `forgotten`, `out_of_order`, `maybe_erased`, `maybe_repeated`
-	Conformance   map[string]int64    `json:"conformance"`    // the steps that this run stored: `ok`, `new`, `pending`, `unclear`, `forbidden`
+	Conformance   map[string]int64    `json:"conformance"`    // the steps that this run stored: `ok`, `unchecked`, `new`, `pending`, `unclear`, `forbidden`
 	Deviations    int64               `json:"deviations"`     // the sum of `unclear` and `forbidden`
 	Gaps          int                 `json:"gaps"`           // how often the source had lost records before they were read
 	OtherMapping  int64               `json:"other_mapping"`  // steps of records that were read before with another mapping

@@ -19,6 +19,7 @@ import (
 const conformanceHelp = `Spex records every step, and shows its conformance:
 
   ok         the specification allows the step, or somebody has accepted it
+  unchecked  it is a possible deviation, or Spex could not check all of it
   forbidden  the specification does not allow it, or it breaks a rule
   pending    it is held, or not judged yet
 
@@ -194,9 +195,7 @@ func drawStepResult(w io.Writer, p cli.Painter, r stepResultJSON) {
 		return
 	}
 	c := view.ConformanceCell(r.Conformance)
-	if c.Text += conformanceMeanings[r.Conformance]; len(r.UncheckedRules) > 0 && r.Conformance == client.ConformanceOK {
-		c = cli.Cell{Text: c.Text + ", with " + cli.Plural(len(r.UncheckedRules), "unchecked rule"), Style: cli.Warn}
-	}
+	c.Text += conformanceMeanings[r.Conformance]
 	cli.Printf(w, "%s  %s\n", p.Paint(cli.Header, r.ID), p.Paint(c.Style, c.Text))
 	var l cli.Pairs
 	l.Add("  step", fmt.Sprintf("%d: %s", r.Seq, r.showStep()))

@@ -73,7 +73,7 @@ type InstanceJSON struct {
 	Spec        string            `json:"spec"`
 	SpecVersion uint64            `json:"spec_version"`
 	State       string            `json:"state"`       // its present state
-	Conformance string            `json:"conformance"` // the worst of its steps, in the order `ok`, `new`, `pending`, `unclear`, `forbidden`
+	Conformance string            `json:"conformance"` // the worst of its steps, in the order `ok`, `unchecked`, `new`, `pending`, `unclear`, `forbidden`
 	Deviating   bool              `json:"deviating"`   // it counts as deviating in `spex instance count`, or has lost a step; `conformance` may still be `ok`
 	Overdue     bool              `json:"overdue"`     // a step has not come whose deadline has passed, by a timeout or by a rule
 	Seq         uint64            `json:"seq"`         // the sequence number of its last step
@@ -251,9 +251,7 @@ func (i InstanceJSON) conformanceCell() cli.Cell {
 	switch {
 	case but != "":
 		return cli.Cell{Text: cell.Text + ", but " + but, Style: cli.Bad}
-	case len(i.NotChecked) == 0, i.Conformance == client.ConformanceForbidden:
-		return cell
-	case i.Conformance == client.ConformancePending && i.onlyWaits():
+	case len(i.NotChecked) == 0, i.Conformance == client.ConformancePending && i.onlyWaits():
 		return cell
 	}
 	return uncheckedCell(i.Conformance)

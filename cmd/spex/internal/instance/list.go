@@ -48,7 +48,7 @@ and instances with a step that has been held for that long.
     event_time           when the last step happened
     event_age            the time since event_time
     has_event_time       the last step had an event time; if not, event_time is updated
-    conformance          the worst of its steps: ok, new, pending, unclear or forbidden
+    conformance          the worst of its steps: ok, unchecked, new, pending, unclear or forbidden
     timed_out            the instance has timed out, and has not moved on since
     overdue              it is timed_out, or still lacks a step whose deadline has passed
     broken_rules         the names of the rules that it broke

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -93,13 +94,17 @@ func (s stepJSON) possibleNotes() (notes []string) {
 
 // stepsCell shows the conformance of some steps. A step with a possible deviation does not look like one that has passed.
 func stepsCell(conformance string, steps ...stepJSON) cli.Cell {
-	suspect := slices.ContainsFunc(steps, func(s stepJSON) bool { return len(s.PossibleDeviations) > 0 })
-	if cell := view.ConformanceCell(conformance); !suspect || cell.Style == cli.Bad {
-		return cell
+	if slices.ContainsFunc(steps, func(s stepJSON) bool { return len(s.PossibleDeviations) > 0 }) {
+		return uncheckedCell(conformance)
 	}
-	return uncheckedCell(conformance)
+	return view.ConformanceCell(conformance)
 }
 
+// uncheckedCell shows the conformance of something that is not fully checked.
 func uncheckedCell(conformance string) cli.Cell {
-	return cli.Cell{Text: view.ConformanceCell(conformance).Text + ", but unchecked", Style: cli.Warn}
+	cell := view.ConformanceCell(conformance)
+	if conformance == client.ConformanceUnchecked || conformance == client.ConformanceForbidden {
+		return cell
+	}
+	return cli.Cell{Text: cell.Text + ", but unchecked", Style: cli.Warn}
 }

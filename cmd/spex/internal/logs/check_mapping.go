@@ -212,7 +212,7 @@ func (h warningHandler) Handle(_ context.Context, r slog.Record) error {
 }
 
 func (m *mappingCheck) report(s *logcheck.Summary, list *spexv1.ListDeviationsResponse, counts ingest.Counts) LogCheckJSON {
-	s.Events.OK = max(0, int64(triage.Transitions(list.GetChecked()...))-s.Events.New-s.Events.Unclear-s.Events.Forbidden)
+	s.Events.OK = max(0, int64(triage.Transitions(list.GetChecked()...))-s.Events.Unchecked-s.Events.New-s.Events.Unclear-s.Events.Forbidden)
 	s.Events.Refused += counts.Refused + counts.Dropped() + counts.Effects[client.EffectSkipped]
 	out := m.newReport(s, list, cli.MapSlice(m.specs, (*spec.Specification).Proto)...)
 	out.File, out.headline, out.Notes = m.mapping.Source.JSONL.File, list.GetSummary().GetHeadline(), append(out.Notes, m.warnings...)

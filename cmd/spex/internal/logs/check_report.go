@@ -109,8 +109,8 @@ func (c *logCheck) newReport(s *logcheck.Summary, list *spexv1.ListDeviationsRes
 		Spec:  strings.Join(cli.MapSlice(specs, (*typesv1.Specification).GetName), ", "),
 		Cases: s.Cases, ConformingCases: s.Conforming, DeviatingCases: s.Deviating, IncompleteCases: s.Incomplete,
 		AdoptedCases: s.Adopted, TiedCases: s.Tied,
-		Events: e.OK + e.New + e.Unclear + e.Forbidden + e.Refused, UncheckedEvents: e.Refused, RepeatedStates: s.Repeats.Count,
-		Conformance: ConformanceCountsJSON{OK: e.OK, New: e.New, Unclear: e.Unclear, Forbidden: e.Forbidden},
+		Events: e.OK + e.Unchecked + e.New + e.Unclear + e.Forbidden + e.Refused, UncheckedEvents: e.Refused, RepeatedStates: s.Repeats.Count,
+		Conformance: ConformanceCountsJSON{OK: e.OK, Unchecked: e.Unchecked, New: e.New, Unclear: e.Unclear, Forbidden: e.Forbidden},
 		Timeouts:    s.Findings[logcheck.Timeout], OtherFindings: s.Ungrouped, Rules: []replayRuleJSON{},
 		Summary: view.VerdictToJSON(list), Notes: []string{},
 	}

@@ -32,6 +32,7 @@ type ReplayJSON struct {
 // ConformanceCountsJSON counts steps by conformance.
 type ConformanceCountsJSON struct {
 	OK        int64 `json:"ok"`        // allowed, or accepted
+	Unchecked int64 `json:"unchecked"` // a possible deviation, or not fully checked
 	New       int64 `json:"new"`       // allowed, and not in the sealed model
 	Unclear   int64 `json:"unclear"`   // the model is not enough to tell
 	Forbidden int64 `json:"forbidden"` // not allowed, also if a model has learned them

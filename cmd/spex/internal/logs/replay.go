@@ -255,6 +255,7 @@ func drawReplay(w io.Writer, p cli.Painter, r ReplayJSON, specName string, timed
 	t.Row("instances", r.Cases)
 	t.Row("steps in the log", r.Events)
 	t.Row("  ok", number(r.Conformance.OK, cli.Good))
+	t.Row("  unchecked", number(r.Conformance.Unchecked, cli.Warn))
 	t.Row("  new", number(r.Conformance.New, cli.Warn))
 	t.Row("  unclear", number(r.Conformance.Unclear, cli.Warn))
 	t.Row("  forbidden", number(r.Conformance.Forbidden, cli.Bad))

@@ -45,8 +45,8 @@ type caseRun struct {
 // tally counts the recorded steps of a case.
 type tally struct {
 	ok, still, not, initDeviations int64
-	// fine, unseen, unclear and forbidden count by conformance what ok, still and not count by verdict.
-	fine, unseen, unclear, forbidden int64
+	// fine, unchecked, unseen, unclear and forbidden count by conformance what ok, still and not count by verdict.
+	fine, unchecked, unseen, unclear, forbidden int64
 	// forgotten counts steps whose verdict the cluster no longer keeps.
 	forgotten int64
 	// repeated counts the events that --continue found stored.
@@ -60,6 +60,7 @@ func (r *replayer) add(t *tally) {
 	r.still.Add(t.still)
 	r.not.Add(t.not)
 	r.fine.Add(t.fine)
+	r.unchecked.Add(t.unchecked)
 	r.unseen.Add(t.unseen)
 	r.unclear.Add(t.unclear)
 	r.forbidden.Add(t.forbidden)
@@ -298,6 +299,8 @@ func (t *tally) count(resp judgedStep, step *spexv1.TransitionRequest) {
 	switch resp.GetConformance() {
 	case client.ConformanceOK:
 		t.fine++
+	case client.ConformanceUnchecked:
+		t.unchecked++
 	case client.ConformanceNew:
 		t.unseen++
 	case client.ConformanceUnclear:

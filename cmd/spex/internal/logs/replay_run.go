@@ -44,7 +44,7 @@ type replayer struct {
 
 	cases, done, events, ok, still, not, errs atomic.Int64
 	// These are the sums of the same fields of tally.
-	fine, unseen, unclear, forbidden atomic.Int64
+	fine, unchecked, unseen, unclear, forbidden atomic.Int64
 	// initDeviations counts initialisations that deviate. They do not count as events.
 	initDeviations atomic.Int64
 	// gone counts the cases whose instances no longer existed when their findings were read.
@@ -182,9 +182,12 @@ func (r *replayer) summary(took time.Duration) ReplayJSON {
 		Seconds:                  cli.Round3(took.Seconds()),
 		Timeouts:                 int64(len(r.findings.timeouts.list()) + r.findings.timeouts.hidden()),
 		Rules:                    cli.MapSlice(r.findings.rules, func(r *replayRuleJSON) replayRuleJSON { return *r }),
-		Conformance:              ConformanceCountsJSON{OK: r.fine.Load(), New: r.unseen.Load(), Unclear: r.unclear.Load(), Forbidden: r.forbidden.Load()},
+		Conformance: ConformanceCountsJSON{
+			OK: r.fine.Load(), Unchecked: r.unchecked.Load(), New: r.unseen.Load(), Unclear: r.unclear.Load(), Forbidden: r.forbidden.Load(),
+		},
 	}
-	out.Conformance.Pending = out.Events - out.Errors - out.Conformance.OK - (out.Conformance.New + out.Conformance.Unclear + out.Conformance.Forbidden)
+	c := &out.Conformance
+	c.Pending = out.Events - out.Errors - (c.OK + c.Unchecked + c.New + c.Unclear + c.Forbidden)
 	if took > 0 {
 		out.EventsPerSecond = cli.Round3(float64(out.Events-out.Errors) / took.Seconds())
 	}

@@ -168,7 +168,7 @@ func demoSteps(ctx context.Context, c *client.Client, steps []*spexv1.Transition
 		if r.GetError() != nil {
 			return nil, client.ResultError(r)
 		}
-		if r.GetResponse().GetConformance() != client.ConformanceOK {
+		if r.GetResponse().GetConformance() == client.ConformanceForbidden {
 			deviating = append(deviating, r.GetResponse())
 		}
 	}

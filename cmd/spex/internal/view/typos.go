@@ -20,7 +20,10 @@ import (
 // SelectionTypos has the flags --spec, --state and --where. Each may be empty.
 type SelectionTypos struct{ Spec, State, Where string }
 
-var conformances = []string{client.ConformanceOK, client.ConformanceNew, client.ConformancePending, client.ConformanceUnclear, client.ConformanceForbidden}
+var conformances = []string{
+	client.ConformanceOK, client.ConformanceUnchecked, client.ConformanceNew, client.ConformancePending, client.ConformanceUnclear,
+	client.ConformanceForbidden,
+}
 
 // WarnOfConstants warns of the constants in --where and --state that no instance can have. Commands call it before they change
 // anything, since a state may be known only from the instances that are in it.

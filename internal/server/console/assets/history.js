@@ -94,7 +94,7 @@ const timeout = s => s.timed_out && !s.findings.some(f => !f.rule) ? h('div.why.
 /** Shows a possible deviation that the page has explained already. Only a rule has values to add. @type {(p: {explanation?: string}, rule?: object) => HTMLElement | null} */
 const valuesOf = (p, rule) => rule && p.explanation ? h('div.why.possible', null, possibleMark(), ': ', name(particulars(p.explanation, rule))) : null;
 
-const lookOf = s => violatedBy(s).length || s.timed_out ? 'violates' : styleOf(s) || (s.possible_deviations.length ? 'possible' : '');
+const lookOf = s => violatedBy(s).length || s.timed_out ? 'violates' : styleOf(s) || (s.conformance === 'unchecked' ? 'possible' : '');
 
 // line shows one step, or with fold the steps of a transaction.
 function line({ spec, spec_version: version }, { steps, fold }, before, longest, marked, told) {

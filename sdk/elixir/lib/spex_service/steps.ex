@@ -23,6 +23,11 @@ defmodule SpexService.Steps do
     job(nil, id, key, body, fn -> step(id, key, body) end)
   end
 
+  @doc "Changes the job of a step so that its caller learns if the step is unchecked."
+  @spec tell_unchecked(Job.t()) :: Job.t()
+  def tell_unchecked(%Job{finish: finish} = job),
+    do: %{job | finish: &if(match?({:unchecked, _}, &1), do: &1, else: finish.(&1))}
+
   @spec mock(SpexService.spec(), term(), atom(), term()) :: Job.t()
   def mock(spec, id, state, meta) do
     key = Identifier.text(id)
@@ -113,6 +118,7 @@ defmodule SpexService.Steps do
 
   @spec finish(outcome(), SpexService.spec(), term(), pid()) :: SpexService.result()
   defp finish(:ok, _, _, _), do: :ok
+  defp finish({:unchecked, _}, _, _, _), do: :ok
   defp finish({:handled, result}, _, _, _), do: result
   defp finish({:deviation, spec, error}, _, _, caller), do: Handler.call(spec, error, caller)
   defp finish({:error, error}, spec, id, caller), do: Handler.call(spec, Structs.error(error, id), caller)

@@ -8,7 +8,7 @@ defmodule SpexService.Verdict do
   # The cluster waits two seconds for a verdict in each request.
   @requests 5
 
-  @type t :: :ok | {:deviation, SpexService.spec(), Exception.t()} | {:error, Error.t()}
+  @type t :: :ok | {:unchecked, String.t()} | {:deviation, SpexService.spec(), Exception.t()} | {:error, Error.t()}
 
   @doc "Posts a step. The manager posts it again while it is not judged, since `:ok` would say that it is fine."
   @spec await(term(), String.t(), function(), non_neg_integer()) :: t()
@@ -47,6 +47,9 @@ defmodule SpexService.Verdict do
   defp reason(_new_or_unclear), do: :deviation_still_equivalent
 
   @spec verdict(atom(), map(), term()) :: t()
+  defp verdict(nil, %{"conformance" => open} = step, _id) when open in ["unchecked", "pending", ""],
+    do: {:unchecked, step["explanation"]}
+
   defp verdict(nil, _step, _id), do: :ok
 
   defp verdict(reason, step, id),
