@@ -143,6 +143,28 @@ func TestDrillWaitsUntilADeadlineIsMetOrAnInterrupt(t *testing.T) {
 	}
 }
 
+// A step of the fault waits for its cause, which comes after the last --settle, or never.
+func TestDrillWaitsForHeldSteps(t *testing.T) {
+	t.Parallel()
+	const holds = `"$SPEX" instance transition late finish --after cause`
+	for name, c := range map[string]struct {
+		patience, want string
+	}{"it comes": {"1m", "\nPASSED"}, "it stays away": {"3s", "1 step held"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, args := startCommandAgent(t, "", holds)
+			drill := startDrillUntil(t, s, "kill service", append(args, "--no-load", "--count", "1", "--patience", c.patience))
+			if name == "it comes" {
+				wait(5 * time.Second)
+				s.spex("instance", "init", "job", "late", "--request-id", "cause")
+			}
+			if r := drill.wait(); (r.code == 0) != (name == "it comes") || !strings.Contains(r.stdout, c.want) {
+				t.Errorf("exit status %d\n%s", r.code, r.stdout)
+			}
+		})
+	}
+}
+
 // startDrillUntil starts a drill, and returns when it has said something on stderr.
 func startDrillUntil(t *testing.T, s *servers, words string, args []string) *command {
 	t.Helper()

@@ -18,9 +18,7 @@ func (d *drillWatch) awaitEnd(ctx context.Context, a *cli.App, f *drillFlags, fa
 	last := context.WithoutCancel(ctx)
 	d.demandsSteps = f.demandsSteps(faults)
 	d.awaitSources(last, a)
-	if f.gate.Unchecked {
-		d.awaitJudged(ctx, f.patience)
-	}
+	waited := f.gate.Unchecked && d.awaitJudged(ctx, f.patience)
 	wait := d.newDeadlineWait(last, a, f, faults)
 	awaitDeadlines := func(busy bool) {
 		if wait != nil {
@@ -30,7 +28,7 @@ func (d *drillWatch) awaitEnd(ctx context.Context, a *cli.App, f *drillFlags, fa
 			_ = signal.Sleep(last, drillHeartbeat) // the reports about the last steps and deadlines are still on their way
 		}
 	}
-	awaitDeadlines(f.noLoad) // with load, the drill has spent that time on reading its own instances
+	awaitDeadlines(f.noLoad || waited) // with load, the drill has spent that time on reading its own instances
 	if d.awaitSettled(ctx, a) {
 		// The late steps may also have opened deadlines, and brought findings. These get one more round, and no further:
 		// under traffic, the rounds might never end.

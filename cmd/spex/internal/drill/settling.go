@@ -111,25 +111,25 @@ func (d *drillWatch) countLater(ctx context.Context) map[specName]int {
 var waitingKinds = []string{triage.Held, triage.Pending}
 
 // awaitJudged waits until the steps that wait now are judged, as long as patience and ctx allow. Those that wait after that came after the
-// faults, and do not fail the drill: under traffic, some always do.
-func (d *drillWatch) awaitJudged(ctx context.Context, patience time.Duration) {
+// faults, and do not fail the drill: under traffic, some always do. It reports whether it had to wait.
+func (d *drillWatch) awaitJudged(ctx context.Context, patience time.Duration) (waited bool) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	began := d.elapsed()
 	waits := func(b *spexv1.BlindSpot) bool {
 		return slices.Contains(waitingKinds, b.GetKind()) && (b.GetFirstTime() == nil || d.at(b.GetFirstTime().AsTime()) <= began)
 	}
-	for {
+	for ; ; waited = true {
 		list, err := readStanding(ctx, d.options, d.only)
 		if err != nil || !d.isAboutInstances(list) {
-			return // gates reports the error if it lasts
+			return waited // gates reports the error if it lasts
 		}
 		if !slices.ContainsFunc(list.specs, func(key specName) bool { return slices.ContainsFunc(list.lists[key].GetBlindSpots(), waits) }) {
 			d.notes = waitingKinds
-			return
+			return waited
 		}
 		if signal.Sleep(ctx, searchPause) != nil {
-			return
+			return true
 		}
 	}
 }
