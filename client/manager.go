@@ -139,7 +139,7 @@ func (c *Client) Models(ctx context.Context) ([]*spexv1.ModelInfo, error) {
 // transitions. ExportModels returns an error for a model that it cannot write (a .spex file cannot
 // have names with " --[" in them), and still writes the other models.
 //
-// With `model: specification`, a second file, .NAME.happened, has the transitions that instances
+// Unless the model is learned, a second file, .NAME.happened, has the transitions that instances
 // took, also forbidden ones. `spex check` reads it.
 func (c *Client) ExportModels(ctx context.Context, dir string) ([]string, error) {
 	return ExportModels(ctx, c, dir)

@@ -18,7 +18,7 @@ const trialPage = 10_000
 //
 // When shards did not respond, it returns what the others found, and a *PartialError.
 func (c *Client) TrySpecification(ctx context.Context, s *typesv1.Specification, limit uint64) (*spexv1.TrySpecificationResponse, error) {
-	parsed, err := spec.FromProto(s)
+	parsed, err := spec.FromRequest(s)
 	if err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}

@@ -25,7 +25,7 @@ func (m *inProcess) ApplyYAML(ctx context.Context, file string, data []byte) (*A
 func (c *Client) ApplyYAMLAsync(file string, data []byte) error {
 	s, err := spec.Parse(file, data)
 	if err == nil {
-		c.versions.applyLater(s.Proto())
+		c.versions.applyLater(s.Request())
 	}
 	return err
 }
@@ -41,5 +41,5 @@ func applyYAML(ctx context.Context, m Manager, file string, data []byte) (*Appli
 	if err != nil {
 		return nil, err
 	}
-	return m.ApplySpecification(ctx, s.Proto())
+	return m.ApplySpecification(ctx, s.Request())
 }

@@ -27,11 +27,14 @@ func (n *Node) TrySpecification(ctx context.Context, req *spexv1.TrySpecificatio
 	if !ok {
 		return resp, nil
 	}
+	s, err := api.ChooseModel(current, s)
+	if err != nil {
+		return nil, err
+	}
 	request := func(after string) *peerv1.ForwardRequest {
 		page := &peerv1.TrialRequest{Namespace: req.GetNamespace(), Specification: s, After: after, Limit: req.GetPageSize() - uint32(resp.Instances)}
 		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Trial{Trial: page}}
 	}
-	var err error
 	resp.NextPageToken, resp.Failures, err = n.walkShards(ctx, req.GetPageToken(), request, func(got *peerv1.ForwardResponse) (string, bool) {
 		if page := got.GetTrial(); page != nil {
 			protocol.AddTrial(resp, page)

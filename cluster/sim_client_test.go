@@ -78,7 +78,7 @@ func newClients(w *world) *clients {
 // specification is s0 -a-> s1 -b-> s2 -c-> s0.
 func (c *clients) specification() *typesv1.Specification {
 	return &typesv1.Specification{
-		Name: specName, InitialState: "s0", Transitions: []*typesv1.Transition{
+		Name: specName, FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: "s0", Transitions: []*typesv1.Transition{
 			{From: "s0", Action: "a", To: "s1"}, {From: "s1", Action: "b", To: "s2"}, {From: "s2", Action: "c", To: "s0"},
 		},
 		CauseTimeout: durationpb.New(simHold), TransitionTimeout: durationpb.New(specTimeout), PruneTimeout: durationpb.New(specPrune), TimeoutInTerminalStates: true,

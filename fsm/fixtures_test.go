@@ -27,7 +27,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// till is the beginning of the specifications of these tests. More transitions may follow.
+// till is the beginning of the specifications of these tests. More transitions may follow. Without byName, its model is learned.
 const till = `name: till
 data: {n: number, k: text}
 transitions:
@@ -70,7 +70,11 @@ func newTillsAt(t testing.TB, level uint32, rest string) *tills {
 
 func (w *tills) introduction(rest string) *statev1.Introduction {
 	w.Helper()
-	s, err := compile.Parse("till", []byte(till+rest))
+	text := till + rest
+	if !strings.Contains(rest, byName) {
+		text += "\nmodel: learned"
+	}
+	s, err := compile.Parse("till", []byte(text))
 	if err != nil {
 		w.Fatal(err)
 	}

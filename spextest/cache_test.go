@@ -41,7 +41,7 @@ func Test(t *testing.T) {
 }
 
 func orderSpec(action string) string {
-	return "name: order\ntransitions:\n  - {from: new, action: " + action + ", to: paid}\n"
+	return "name: order\nmodel: learned\ntransitions:\n  - {from: new, action: " + action + ", to: paid}\n"
 }
 
 // newModule writes the files of a module that uses this one, and returns a function that writes

@@ -54,6 +54,6 @@ func Example() {
 	code := spextest.Run(suite{}, spextest.Specs(specs), spextest.Dir(dir), spextest.Merge(), spextest.Output(os.Stdout))
 	fmt.Println(code)
 	// Output:
-	// spextest: orders: equivalent, 2 transitions
+	// spextest: orders: the specification allows all that the tests did, 2 transitions
 	// 0
 }

@@ -101,7 +101,7 @@ func (i invoices) Run() int {
 // One model that differs from its specification fails the run, and then no model is written.
 func TestFailedRunOfTwoModels(t *testing.T) {
 	dir, specs := t.TempDir(), t.TempDir()
-	for name, text := range map[string]string{"orders": orders, "invoices": "name: invoices\ntransitions:\n  - {from: new, action: send, to: sent}\n"} {
+	for name, text := range map[string]string{"orders": orders, "invoices": "name: invoices\nmodel: learned\ntransitions:\n  - {from: new, action: send, to: sent}\n"} {
 		if err := os.WriteFile(filepath.Join(specs, name+".yaml"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

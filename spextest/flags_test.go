@@ -75,7 +75,7 @@ func TestOneInstance(t *testing.T) {
 	}
 }
 `,
-	"order.yaml": "name: order\ntransitions:\n  - {from: new, action: pay, to: paid}\n",
+	"order.yaml": "name: order\nmodel: learned\ntransitions:\n  - {from: new, action: pay, to: paid}\n",
 }
 
 // This test covers the flags of go test, and the ways in which a run ends, with real tests.

@@ -26,7 +26,7 @@ func (w weighing) Run() int {
 
 func TestRules(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "parcel.yaml")
-	const text = "name: parcel\ntransitions: [{from: new, action: ship, to: shipped}]\ndata: {kilos: number}\nrules: [{name: light, action: ship, require: data.kilos < 30}]\n"
+	const text = "name: parcel\nmodel: learned\ntransitions: [{from: new, action: ship, to: shipped}]\ndata: {kilos: number}\nrules: [{name: light, action: ship, require: data.kilos < 30}]\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -5,8 +5,8 @@
 //		os.Exit(spextest.Run(m, spextest.Specs("testdata/orders.yaml")))
 //	}
 //
-// The run fails when the tests took a step that a specification forbids, even if on_error accepts the step. With the line
-// `model: specification`, a step to another state than the one that the specification names is forbidden too. The output also lists the
+// The run fails when the tests took a step that a specification forbids, even if on_error accepts the step. A step to another
+// state than the one that the specification names is forbidden too. The output also lists the
 // transitions that no test has taken.
 //
 // The run also fails for a broken rule, a lost step, or a deadline or timeout that passed while the tests ran, even if only some of
@@ -18,7 +18,7 @@
 //
 // # Learned models
 //
-// Without the line `model: specification`, the steps of the tests form a model, which may have more states than the specification. The
+// With the line `model: learned`, the steps of the tests form a model, which may have more states than the specification. The
 // run then also fails when the tests have not shown everything that the specification allows, since the model is not equivalent to it.
 //
 // # Files
@@ -78,8 +78,8 @@ var current struct {
 }
 
 // Manager returns the manager of the current Run, which the code under test uses instead of a
-// manager of a cluster. For a specification with the line `model: specification` it answers as a
-// cluster does: a forbidden step returns a *client.DeviationError. Any other model learns, and
+// manager of a cluster. It answers as a
+// cluster does: a forbidden step returns a *client.DeviationError. With `model: learned` the model learns, and
 // accepts every step that breaks no rule. All tests share the manager, and it refuses to seal a model. Manager panics
 // outside of a Run.
 func Manager() client.Manager {
@@ -373,7 +373,7 @@ func applyAll(ctx context.Context, m client.Manager, paths []string) (all []stri
 			if err != nil {
 				return nil, err
 			}
-			if _, err := m.ApplySpecification(ctx, s.Proto()); err != nil {
+			if _, err := m.ApplySpecification(ctx, s.Request()); err != nil {
 				return nil, fmt.Errorf("%s: %w", file, err)
 			}
 		}

@@ -21,6 +21,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const orders = `name: orders
+model: learned
 transitions:
   - {from: new, action: pay, to: paid}
   - {from: paid, action: ship, to: done}
@@ -184,7 +185,7 @@ type more struct {
 
 func (m more) Run() int {
 	code := m.tests.Run()
-	s, err := spec.Parse("smaller", []byte("name: orders\ntransitions:\n  - {from: new, action: pay, to: paid}\n"))
+	s, err := spec.Parse("smaller", []byte("name: orders\nmodel: learned\ntransitions:\n  - {from: new, action: pay, to: paid}\n"))
 	if err != nil {
 		m.t.Fatal(err)
 	}

@@ -23,7 +23,7 @@ import (
 )
 
 var treeSpec = &typesv1.Specification{
-	Name: "tree", InitialState: "s0",
+	Name: "tree", FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: "s0",
 	Transitions: []*typesv1.Transition{
 		{From: "s0", Action: "a", To: "s1"}, {From: "s0", Action: "a", To: "s2"},
 		{From: "s1", Action: "b", To: "s3"}, {From: "s1", Action: "c", To: "s4"},

@@ -40,7 +40,7 @@ func (s *apiServer) ApplySpecification(stream grpc.ClientStreamingServer[spexv1.
 	if err := api.CheckKnown(m); err != nil {
 		return err
 	}
-	parsed, err := compile.Specification(m)
+	parsed, err := compile.Request(m)
 	if err != nil {
 		return api.Refusal(err)
 	}

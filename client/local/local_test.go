@@ -32,7 +32,7 @@ func testContext(t testing.TB) context.Context {
 }
 
 func point(name string) *typesv1.Specification {
-	return &typesv1.Specification{Name: name, Transitions: []*typesv1.Transition{{From: "s", Action: "a", To: "s"}}}
+	return &typesv1.Specification{Name: name, FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, Transitions: []*typesv1.Transition{{From: "s", Action: "a", To: "s"}}}
 }
 
 func open(t testing.TB, opts Options) client.Manager {

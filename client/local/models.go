@@ -24,7 +24,7 @@ func (e *engine) ApplySpecification(ctx context.Context, namespace string, s *ty
 	if err := api.CheckKnown(s); err != nil {
 		return nil, clientError(err)
 	}
-	def, err := compile.Specification(s)
+	def, err := compile.Request(s)
 	if err != nil {
 		return nil, clientError(api.Refusal(err))
 	}

@@ -9,7 +9,7 @@ import (
 
 func TestObservationsCountOnceOverARestart(t *testing.T) {
 	ctx, dir := t.Context(), t.TempDir()
-	lamp := &typesv1.Specification{Name: "lamp", Transitions: []*typesv1.Transition{{From: "off", Action: "up", To: "on"}, {From: "on", Action: "down", To: "off"}}}
+	lamp := &typesv1.Specification{Name: "lamp", FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, Transitions: []*typesv1.Transition{{From: "off", Action: "up", To: "on"}, {From: "on", Action: "down", To: "off"}}}
 	for round := range 2 {
 		m, err := Open(ctx, Options{Dir: dir})
 		if err != nil {

@@ -34,7 +34,7 @@ func selections(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 	defer m.Close()
-	if _, err := m.ApplySpecification(ctx, &typesv1.Specification{Name: "s", InitialState: "left", Transitions: []*typesv1.Transition{
+	if _, err := m.ApplySpecification(ctx, &typesv1.Specification{Name: "s", FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: "left", Transitions: []*typesv1.Transition{
 		{From: "left", Action: "ping", To: "right"}, {From: "right", Action: "pong", To: "left"},
 	}}); err != nil {
 		t.Fatal(err)

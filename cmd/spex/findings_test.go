@@ -106,7 +106,7 @@ open,book,2015-03-02,6,5
 	s.says(replay+"--prefix a", 1, "covered 0 0 4", "--data amount=COLUMN", "which is marked as fixed") // the log is from before the fix
 	s.says(replay+"--prefix b --live", 1, "settled-soon 0 1 0", `"blate" is overdue`)                   // the deadline of "never" counts from now
 	s.says(replay+"--until soon", 2, "--until")
-	for name, settings := range map[string]string{"by-state": "model: specification\ntimeouts: {open: 36h}", "learned": "transition_timeout: 2d"} {
+	for name, settings := range map[string]string{"by-state": "model: specification\ntimeouts: {open: 36h}", "learned": "model: learned\ntransition_timeout: 2d"} {
 		s.write("tab.yaml", "name: "+name+strings.Replace(tabSpec[:strings.Index(tabSpec, "data:")], "model: specification", settings, 1))
 		s.says("spec apply tab.yaml", 0)
 	}

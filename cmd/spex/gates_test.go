@@ -109,7 +109,7 @@ var gateCallers = map[string]func(r gateRun) int{
 	"ingest": func(r gateRun) int {
 		r.serve()
 		// Ingest would adopt an unknown instance, so the wrong id is that of another specification.
-		r.apply("name: other\ntransitions: [[a, b, c]]")
+		r.apply("name: other\nmodel: learned\ntransitions: [[a, b, c]]")
 		r.spex("instance", "init", "other", "wrong")
 		r.sh.stdin = `{"id": "a"}`
 		for _, w := range r.steps {

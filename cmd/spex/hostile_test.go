@@ -288,7 +288,7 @@ func hostileFiles(t *testing.T) *strings.Replacer {
 	}
 	q := func(s string) string { b, _ := json.Marshal(s); return string(b) }
 	return strings.NewReplacer(
-		"FILE", write("\x1b[31m.yaml", fmt.Sprintf("name: %s\ninitial_state: %s\ntransitions:\n- {from: %[2]s, action: %[3]s, to: b}\n", q("a"), q(allowed), q(allowed))),
+		"FILE", write("\x1b[31m.yaml", fmt.Sprintf("name: %s\nmodel: learned\ninitial_state: %s\ntransitions:\n- {from: %[2]s, action: %[3]s, to: b}\n", q("a"), q(allowed), q(allowed))),
 		"RUNS", write("\x1b[31m.trace", fmt.Sprintf("# \x1b[31m\ncorrect\n%q x=%q -> %[1]q\n", allowed, hostile)),
 		"MODEL", write("m.spex", "Elixir.a\nLearning mode: false\nnil --[__initialisation__]-> "+allowed+"\n"),
 		"LOG", write("log.csv", "case,activity\n1,"+allowed+"\n1,\"a\x1b[31m\nFORGED\"\n"),

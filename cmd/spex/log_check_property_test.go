@@ -29,7 +29,7 @@ func drawSpec(t *rapid.T) (text string, transitions [][3]string) {
 		text += "  - [" + strings.Join(tr[:], ", ") + "]\n"
 	}
 	for _, setting := range [][]string{
-		{"model: specification", "model: specification", ""},
+		{"model: specification", "model: specification", "model: learned"},
 		{"", "timeouts: {s0: 2h, s1: 3h}", "transition_timeout: 3h"},
 		{"", `data: {n: number}
 rules:

@@ -26,7 +26,7 @@ func writeLog(t *testing.T, cases, events int) (log, spec string) {
 	t.Helper()
 	var rows, yaml strings.Builder
 	rows.WriteString("case;activity;at\n")
-	yaml.WriteString("name: p\ntransitions:\n")
+	yaml.WriteString("name: p\nmodel: learned\ntransitions:\n")
 	for e := range events {
 		from := "start"
 		if e > 0 {

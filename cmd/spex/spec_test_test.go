@@ -115,9 +115,9 @@ func TestSpecTest(t *testing.T) {
 	}
 	s.says("spec test --junit other.yaml stock.yaml", cli.ExitUsage, "--junit would overwrite")
 
-	s.write("learns.yaml", "name: learns\ntransitions: [[a, go, b]]\n")
+	s.write("learns.yaml", "name: learns\nmodel: learned\ntransitions: [[a, go, b]]\n")
 	s.write("learns.trace", "correct | faulty\ngo | go\n| go\n")
-	s.says("spec test learns.trace learns.yaml stock.trace stock.yaml", 0, "there is no line model", "ok learns.trace:1:2: faulty line 3:", "ok stock.trace:2:1: correct")
+	s.says("spec test learns.trace learns.yaml stock.trace stock.yaml", 0, "ok learns.trace:1:2: faulty line 3:", "ok stock.trace:2:1: correct")
 
 	s.write("page.md", "# Stock\n\n```trace\n"+stockRuns+"```\n")
 	s.says("spec test page.md", cli.ExitFailed, "page.md:4: no specification stands above")
@@ -184,7 +184,7 @@ func TestDiffNamesWhatItLeavesOut(t *testing.T) {
 	s.write("loop.yaml", "name: s\ntransition_timeout: 1d\ntransitions: [[a, go, b], [a, wait, a]]\n")
 	s.write("stay.yaml", "name: s\ntransition_timeout: 1d\ntransitions: [[a, go, b], {action: wait, in: [a]}]\n")
 	s.says("diff loop.yaml stay.yaml", 0, `+ action "wait": keeps the state in a`)
-	s.write("c.yaml", "name: stock\ntransitions: [[new, count, open]]\n")
+	s.write("c.yaml", "name: stock\nmodel: learned\ntransitions: [[new, count, open]]\n")
 	s.says("diff a.yaml c.yaml --explain none", cli.ExitNo, "are not equivalent", `- rule "picked"`, "- model: specification + model: learned")
 }
 

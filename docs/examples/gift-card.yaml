@@ -1,5 +1,4 @@
 name: gift-card
-model: specification
 transitions:
   - [[new, active], load, active]
   - [active, spend, active]

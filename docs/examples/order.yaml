@@ -1,6 +1,5 @@
 # An order workflow. The first state that is named is the initial one.
 name: order
-model: specification
 transitions:
   - {from: cart, action: checkout, to: pending}
   - {from: pending, action: pay, to: paid}

@@ -1,5 +1,4 @@
 name: sale
-model: specification
 transitions:
   - [unpaid, pay, paid]
   - [paid, refund, paid]

@@ -1,4 +1,3 @@
 name: payment
-model: specification
 transitions:
   - {from: open, action: charge, to: charged}

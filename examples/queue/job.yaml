@@ -1,5 +1,4 @@
 name: job
-model: specification
 transitions:
   - [open, [enqueue, done, ack], open] # a kill repeats or omits steps, so any order is allowed
 rules:

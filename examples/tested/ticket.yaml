@@ -1,5 +1,4 @@
 name: ticket
-model: specification
 transitions:
   - {from: open, action: answer, to: answered}
   - {from: answered, action: ask, to: open}

@@ -334,7 +334,7 @@ func actionName(lane, variant int) string { return fmt.Sprintf("c%d.%d", lane, v
 func specification(name string, clients int) (*typesv1.Specification, []*typesv1.Transition) {
 	accept := typesv1.ErrorAction_ERROR_ACTION_ACCEPT
 	sp := &typesv1.Specification{
-		Name: name, InitialState: "any", HistoryLimit: 100_000,
+		Name: name, InitialState: "any", HistoryLimit: 100_000, FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED,
 		ErrorPolicy: &typesv1.ErrorPolicy{DeviationStillEquivalent: accept, DeviationNotEquivalent: accept},
 		// Pruning removes the instances that a drill leaves behind.
 		PruneTimeout: durationpb.New(7 * 24 * time.Hour), PrunableStates: &typesv1.PrunableStates{Kind: typesv1.PrunableStates_KIND_ALL},

@@ -12,7 +12,7 @@ import (
 // internal steps: phases, each with a state per step in it, retries and a way to cancel. The
 // model has two copies of every state.
 func protocol(n int) (*spec.Specification, []Transition) {
-	s := &spec.Specification{Name: "protocol"}
+	s := &spec.Specification{Name: "protocol", FirstModel: learned}
 	m := []Transition{Init("p0")}
 	add := func(from int, action string, to int) {
 		s.Transitions = append(s.Transitions, Transition{From: fmt.Sprint("s", from), Action: action, To: fmt.Sprint("s", to)})
@@ -37,7 +37,7 @@ func protocol(n int) (*spec.Specification, []Transition) {
 // choices is a specification in which the first action may lead to states that offer less than
 // others, and in which internal steps happen. It flows in one direction.
 func choices(n int) (*spec.Specification, []Transition) {
-	s := &spec.Specification{Name: "choices"}
+	s := &spec.Specification{Name: "choices", FirstModel: learned}
 	m := []Transition{Init("p0")}
 	add := func(from int, action string, to int) {
 		t := Transition{From: fmt.Sprint("s", from), Action: action, To: fmt.Sprint("s", to)}

@@ -86,7 +86,7 @@ func drawPair(t *rapid.T) (*spec.Specification, []Transition) {
 	actions := []string{spec.Internal, "a", "b"}
 	n := rapid.IntRange(1, 3).Draw(t, "spec states")
 	state := rapid.IntRange(0, n-1)
-	s := &spec.Specification{Name: "S", InitialState: "s0"}
+	s := &spec.Specification{Name: "S", FirstModel: learned, InitialState: "s0"}
 	for range rapid.IntRange(0, 5).Draw(t, "spec transitions") {
 		tr := Transition{From: fmt.Sprintf("s%d", state.Draw(t, "from")), Action: rapid.SampledFrom(actions).Draw(t, "action"),
 			To: fmt.Sprintf("s%d", state.Draw(t, "to"))}
@@ -289,7 +289,7 @@ func checkReason(t fataler, s *spec.Specification, m []Transition, step Transiti
 func BenchmarkJudge(b *testing.B) {
 	for _, shape := range []string{"chain", "tree", "random"} {
 		b.Run(shape, func(b *testing.B) {
-			s := &spec.Specification{Name: "S"}
+			s := &spec.Specification{Name: "S", FirstModel: learned}
 			for i := range spec.MaxTransitions {
 				from, to := i, i+1
 				switch shape {

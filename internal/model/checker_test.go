@@ -11,6 +11,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+const learned = typesv1.FirstModel_FIRST_MODEL_LEARNED
+
 const ok = typesv1.Verdict_VERDICT_OK
 
 // steps reads "s0 a s1, s1 tau s2" and "init s0"; tau is the internal action, 'tau
@@ -36,7 +38,7 @@ func steps(t testing.TB, text string) []Transition {
 
 func specification(t testing.TB, name, text string) *spec.Specification {
 	t.Helper()
-	s := &spec.Specification{Name: name, Transitions: steps(t, text)}
+	s := &spec.Specification{Name: name, FirstModel: learned, Transitions: steps(t, text)}
 	s.Normalize()
 	if err := s.Validate(); err != nil {
 		t.Fatal(err)

@@ -260,7 +260,7 @@ func TestForbiddenStepsAreNotTheSpecificationsOwn(t *testing.T) {
 
 // A large model of a large specification is searched to the end.
 func TestForbiddenStepsOfLargeSystems(t *testing.T) {
-	s := &spec.Specification{Name: "S"}
+	s := &spec.Specification{Name: "S", FirstModel: learned}
 	for i := range spec.MaxTransitions {
 		s.Transitions = append(s.Transitions, Transition{From: fmt.Sprint(i), Action: fmt.Sprint("a", i%7), To: fmt.Sprint(i + 1)})
 	}

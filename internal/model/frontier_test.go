@@ -215,7 +215,7 @@ func FuzzFrontierDecode(f *testing.F) {
 	for _, seed := range [][]byte{{1, 0}, {1, 1, 0, 0}, {1, 1, 0, 200, 1}, {2, 1, 0, 0, 1, 0, 1}, {1, 255, 255, 255, 255, 15}, {1, 1, 128, 0, 0}, nil} {
 		f.Add(seed)
 	}
-	fs := NewFrontiers(&spec.Specification{Name: "S", Transitions: []Transition{{From: "a", Action: "x", To: "b"}, {From: "b", Action: spec.Internal, To: "a"}}})
+	fs := NewFrontiers(&spec.Specification{Name: "S", FirstModel: learned, Transitions: []Transition{{From: "a", Action: "x", To: "b"}, {From: "b", Action: spec.Internal, To: "a"}}})
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		var fr Frontier
 		if err := fr.UnmarshalBinary(raw); err != nil {

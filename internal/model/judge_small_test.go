@@ -27,7 +27,7 @@ var smallJudgements = []struct {
 func TestSmallJudgements(t *testing.T) {
 	for _, tt := range smallJudgements {
 		t.Run(tt.name, func(t *testing.T) {
-			s := &spec.Specification{Name: "S", InitialState: "s0", Transitions: steps(t, tt.spec)}
+			s := &spec.Specification{Name: "S", FirstModel: learned, InitialState: "s0", Transitions: steps(t, tt.spec)}
 			s.Normalize()
 			if err := s.Validate(); err != nil {
 				t.Fatal(err)

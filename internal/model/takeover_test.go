@@ -51,7 +51,7 @@ func TestTakeoverIsRight(t *testing.T) {
 	for range 1500 {
 		y := drawTiny(r)
 		old := y.specification()
-		next := &spec.Specification{Name: "S", InitialState: old.InitialState}
+		next := &spec.Specification{Name: "S", FirstModel: learned, InitialState: old.InitialState}
 		for _, step := range ownModel(r, y, old, r.IntN(3))[1:] {
 			if !slices.Contains(next.Transitions, step) {
 				next.Transitions = append(next.Transitions, step)

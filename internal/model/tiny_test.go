@@ -116,7 +116,7 @@ func (y *tiny) oracle(modelStates int, model []edge, initials []int) bool {
 }
 
 func (y *tiny) specification() *spec.Specification {
-	s := &spec.Specification{Name: "S", InitialState: "s0"}
+	s := &spec.Specification{Name: "S", FirstModel: learned, InitialState: "s0"}
 	for _, e := range y.spec {
 		s.Transitions = append(s.Transitions, Transition{From: fmt.Sprintf("s%d", e.from), Action: tinyActions[e.label], To: fmt.Sprintf("s%d", e.to)})
 	}

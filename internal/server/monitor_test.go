@@ -54,7 +54,7 @@ func TestDrillsAndDeletedSpecificationsHaveNoMetrics(t *testing.T) {
 	}
 	defer c.Close()
 	for _, name := range []string{"kept", "deleted", "spex-drill"} {
-		if _, err := c.ApplySpecification(ctx, &typesv1.Specification{Name: name, InitialState: "a", Transitions: []*typesv1.Transition{{From: "a", Action: "go", To: "b"}}}); err != nil {
+		if _, err := c.ApplySpecification(ctx, &typesv1.Specification{Name: name, FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: "a", Transitions: []*typesv1.Transition{{From: "a", Action: "go", To: "b"}}}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -31,7 +31,7 @@ func TestClockToleranceSurvivesYAMLAndMessages(t *testing.T) {
 		if m.GetClockTolerance().AsDuration() != tc.want || m.GetArrivalOrder() != tc.arrival || s.ClockToleranceText() != tc.text {
 			t.Errorf("%s gives %v and the text %q", tc.value, m, s.ClockToleranceText())
 		}
-		if back, err := FromProto(m); err != nil || !reflect.DeepEqual(back, s) {
+		if back, err := FromRequest(s.Request()); err != nil || !reflect.DeepEqual(back, s) {
 			t.Errorf("%s comes back from its message as %+v, %v", tc.value, back, err)
 		}
 		text, err := s.YAML()

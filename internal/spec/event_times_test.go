@@ -18,7 +18,7 @@ func TestExactTimesSurviveYAMLAndMessages(t *testing.T) {
 	if !s.ExactTimes || !s.Proto().GetExactTimes() {
 		t.Errorf("the times are not exact in %+v, or in %v", s, s.Proto())
 	}
-	if back, err := FromProto(s.Proto()); err != nil || !reflect.DeepEqual(back, s) {
+	if back, err := FromRequest(s.Request()); err != nil || !reflect.DeepEqual(back, s) {
 		t.Errorf("it comes back from its message as %+v, %v", back, err)
 	}
 	text, err := s.YAML()

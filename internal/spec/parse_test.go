@@ -69,7 +69,7 @@ func TestParseReadsEveryField(t *testing.T) {
 
 func TestParseDefaultsAndForms(t *testing.T) {
 	base := Specification{Name: "S", InitialState: "a", Transitions: []Transition{{"a", "go", "b"}},
-		OnMissingModel: typesv1.OnMissingModel_ON_MISSING_MODEL_LEARN, FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, Policy: DefaultPolicy(), HistoryLimit: DefaultHistoryLimit, CauseTimeout: DefaultCauseTimeout}
+		OnMissingModel: typesv1.OnMissingModel_ON_MISSING_MODEL_LEARN, FirstModel: ownModel, ModelByDefault: true, Policy: DefaultPolicy(), HistoryLimit: DefaultHistoryLimit, CauseTimeout: DefaultCauseTimeout}
 	for _, tc := range []struct {
 		name, text string
 		change     func(*Specification)
@@ -78,14 +78,16 @@ func TestParseDefaultsAndForms(t *testing.T) {
 		{"short form", "name: S\ntransitions:\n- [a, go, b]", nil},
 		{"JSON", `{"name": "S", "transitions": [["a", "go", "b"]]}`, nil},
 		{"CRLF, comments, a document mark", "# x\r\n---\r\nname: S # y\r\ntransitions:\r\n  - [a, go, b]\r\n", nil},
-		{"defaults written out", "name: S\ntransitions: [[a, go, b]]\ninitial_state: a\ntransition_timeout: infinity\nprune_timeout: infinity\nprunable_states: none\nmodel: learned\non_missing_model: learn\non_error: {deviation_not_equivalent: reject}\nhistory_limit: 1000", nil},
+		{"defaults written out", "name: S\ntransitions: [[a, go, b]]\ninitial_state: a\ntransition_timeout: infinity\nprune_timeout: infinity\nprunable_states: none\non_missing_model: learn\non_error: {deviation_not_equivalent: reject}\nhistory_limit: 1000", nil},
 		{"an alias", "name: S\ninitial_state: &x a\ntransitions: [[*x, go, b]]", nil},
 		{"words and numbers are names", "name: S\ntransitions: [[yes, 1.50, 0x10], [2024-01-01, true, off]]", func(s *Specification) {
 			s.InitialState, s.Transitions = "yes", []Transition{{"yes", "1.50", "0x10"}, {"2024-01-01", "true", "off"}}
 		}},
 		{"terminal", "name: S\ntransitions: [[a, go, b]]\nprunable_states: terminal", func(s *Specification) { s.Prunable.Kind = PrunableTerminal }},
-		{"no transitions", "name: S", func(s *Specification) { s.InitialState, s.Transitions = "", nil }},
-		{"initial state alone", "name: S\ninitial_state: a", func(s *Specification) { s.Transitions = nil }},
+		{"no transitions", "name: S\nmodel: learned", func(s *Specification) {
+			s.InitialState, s.Transitions, s.FirstModel, s.ModelByDefault = "", nil, learnedModel, false
+		}},
+		{"initial state alone", "name: S\nmodel: learned\ninitial_state: a", func(s *Specification) { s.Transitions, s.FirstModel, s.ModelByDefault = nil, learnedModel, false }},
 		{"one policy", "name: S\ntransitions: [[a, go, b]]\non_error: {transition_timeout: accept}", func(s *Specification) {
 			s.Policy.TransitionTimeout = typesv1.ErrorAction_ERROR_ACTION_ACCEPT
 		}},
@@ -145,7 +147,7 @@ func TestParseErrors(t *testing.T) {
 		{"prunable repeated", head + "prunable_states: [x, y, x]", `s.yaml:3:25: state "x" is given twice`},
 		{"prunable reserved", head + "prunable_states: [__internal__]", "s.yaml:3:19: state is the reserved name"},
 		{"first model", head + "model: specifcation", `s.yaml:3:8: model cannot be "specifcation" (did you mean specification?)`},
-		{"first model without transitions", "name: S\nmodel: specification\ntransitions: []", "s.yaml:2:8: model is specification, and the specification has no transitions"},
+		{"first model without transitions", "name: S\ntransitions: []", "s.yaml:2:14: transitions are missing, so every step would be forbidden (add transitions, or write model: learned)"},
 		{"missing model", head + "on_missing_model: ignore", `s.yaml:3:19: on_missing_model cannot be "ignore" (use learn or reject)`},
 		{"timeout in terminal states", head + "timeout_in_terminal_states: yes", `s.yaml:3:29: timeout_in_terminal_states cannot be "yes" (use true or false)`},
 		{"policy", head + "on_error: {transition_timeout: rejct}", `s.yaml:3:32: on_error.transition_timeout cannot be "rejct" (did you mean reject?)`},
@@ -253,9 +255,9 @@ func anySpecification(t *rapid.T) *Specification {
 	policy := rapid.Map(rapid.IntRange(0, 2), func(v int) typesv1.ErrorAction { return typesv1.ErrorAction(v) })
 	s.Policy = Policy{policy.Draw(t, "still"), policy.Draw(t, "not"), policy.Draw(t, "timeout"), policy.Draw(t, "gap")}
 	s.RulePolicy = policy.Draw(t, "rule")
-	s.FirstModel = typesv1.FirstModel(rapid.IntRange(0, 1).Draw(t, "first model"))
-	if len(s.Transitions) > 0 && rapid.Bool().Draw(t, "model: specification") {
-		s.FirstModel = typesv1.FirstModel_FIRST_MODEL_SPECIFICATION
+	s.FirstModel = learnedModel
+	if len(s.Transitions) > 0 {
+		s.FirstModel = typesv1.FirstModel(rapid.IntRange(0, 2).Draw(t, "first model"))
 	}
 	s.HistoryLimit = uint32(rapid.IntRange(0, MaxHistoryLimit).Draw(t, "history"))
 	return s
@@ -278,8 +280,8 @@ func TestYAMLAndProtoRoundTrip(t *testing.T) {
 		if err != nil || !bytes.Equal(text, again) {
 			t.Fatalf("not canonical: %v\n%s\n%s", err, text, again)
 		}
-		for _, m := range []*typesv1.Specification{s.Proto(), got.Proto()} {
-			back, err := FromProto(m)
+		for _, m := range []*typesv1.Specification{want.Request(), got.Request()} {
+			back, err := FromRequest(m)
 			if err != nil || !reflect.DeepEqual(*back, want) {
 				t.Fatalf("%v\ngot  %+v\nwant %+v", err, back, want)
 			}

@@ -135,7 +135,7 @@ func TestPartsAreTheirProduct(t *testing.T) {
 		if back, err := Parse("s.yaml", text); err != nil || !reflect.DeepEqual(back, s) {
 			t.Fatalf("%v\ngot  %+v\nwant %+v\n%s", err, back, s, text)
 		}
-		if back, err := FromProto(s.Proto()); err != nil || !reflect.DeepEqual(back, s) {
+		if back, err := FromRequest(s.Request()); err != nil || !reflect.DeepEqual(back, s) {
 			t.Fatalf("%v\ngot  %+v\nwant %+v", err, back, s)
 		}
 	})
@@ -150,7 +150,11 @@ func TestWithoutPartsNothingChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 		s, _ := load(t, name+".yaml")
-		if got, err := (proto.MarshalOptions{Deterministic: true}).Marshal(s.Proto()); err != nil || !bytes.Equal(got, stored) {
+		newest := &typesv1.Specification{}
+		if err := proto.Unmarshal(stored, newest); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := (proto.MarshalOptions{Deterministic: true}).Marshal(s.Replacing(newest).Proto()); err != nil || !bytes.Equal(got, stored) {
 			t.Errorf("%s: %v\ngot  %q\nwant %q", name, err, got, stored)
 		}
 	}
@@ -249,9 +253,9 @@ func TestPartsOfRequests(t *testing.T) {
 		{"too long", func(m *typesv1.Specification) { m.CauseTimeout = durationpb.New(MaxCauseTimeout + 1) }, "cause_timeout is 365d1ns, the limit is 365d"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			m := s.Proto()
+			m := s.Request()
 			tc.change(m)
-			switch got, err := FromProto(m); {
+			switch got, err := FromRequest(m); {
 			case tc.want == "":
 				if err != nil || !reflect.DeepEqual(got, s) {
 					t.Errorf("%v\ngot  %+v\nwant %+v", err, got, s)

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -9,9 +10,21 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// FromProto converts the message, sets the defaults and validates the result. It does not keep
+// FromProto converts a stored message, sets the defaults and validates the result. It does not keep
 // the message. The error is a *FieldError.
 func FromProto(m *typesv1.Specification) (*Specification, error) {
+	return fromProto(m, cmp.Or(m.GetFirstModel(), learnedModel))
+}
+
+// FromRequest is FromProto for a message that is to be applied, which may leave its model to the node.
+func FromRequest(m *typesv1.Specification) (*Specification, error) {
+	if LeavesModel(m) {
+		return fromProto(m, typesv1.FirstModel_FIRST_MODEL_UNSPECIFIED)
+	}
+	return FromProto(m)
+}
+
+func fromProto(m *typesv1.Specification, model typesv1.FirstModel) (*Specification, error) {
 	if m == nil {
 		return nil, &FieldError{Field: "specification", Problem: "is missing", Hint: "send a specification", Kind: Malformed}
 	}
@@ -20,7 +33,7 @@ func FromProto(m *typesv1.Specification) (*Specification, error) {
 		Description:    m.GetDescription(),
 		InitialState:   m.GetInitialState(),
 		OnMissingModel: m.GetOnMissingModel(),
-		FirstModel:     m.GetFirstModel(),
+		FirstModel:     model,
 		Policy: Policy{
 			DeviationStillEquivalent: m.GetErrorPolicy().GetDeviationStillEquivalent(),
 			DeviationNotEquivalent:   m.GetErrorPolicy().GetDeviationNotEquivalent(),
@@ -114,7 +127,7 @@ func prunableFromProto(p *typesv1.PrunableStates) (Prunable, error) {
 	return out, out.validate()
 }
 
-// Proto converts the specification to a message that shares no memory with it.
+// Proto converts the specification to its stored form, which shares no memory with it. To apply it, send Request.
 func (s *Specification) Proto() *typesv1.Specification {
 	m := &typesv1.Specification{
 		Name:           s.Name,
@@ -137,7 +150,7 @@ func (s *Specification) Proto() *typesv1.Specification {
 	}
 	// Leave out defaults of fields that an earlier release did not know. Then the message of a
 	// specification is the same as the one that the earlier release stored.
-	if s.FirstModel != typesv1.FirstModel_FIRST_MODEL_LEARNED {
+	if s.FirstModel != learnedModel {
 		m.FirstModel = s.FirstModel
 	}
 	if s.Policy.CoverageGap != s.Policy.DeviationStillEquivalent {

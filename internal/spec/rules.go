@@ -121,8 +121,8 @@ func (s *Specification) validateTimeouts() error {
 		}
 	}
 	// A learned model may have other states than the specification, so there it is a matter for Lint.
-	if unknown := s.unknownTimed(); len(unknown) > 0 && s.FirstModel == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION {
-		return malformed("timeouts."+unknown[0], "is not a state of the specification", wording.Instead(unknown[0], s.States()))
+	if unknown := s.unknownTimed(); len(unknown) > 0 && s.FirstModel == ownModel {
+		return malformed("timeouts."+unknown[0], "is not a state of the specification, which only model: learned allows", wording.Instead(unknown[0], s.States()))
 	}
 	return nil
 }

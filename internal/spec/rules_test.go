@@ -59,7 +59,7 @@ func TestErrorsInRules(t *testing.T) {
 		"rules: [{name: r, require: x}]":                                                           "has no action",
 		"rules: [{name: r, action: __initialization__, require: x}]":                               "write __initialisation__",
 		"data: {amount: money}":                                                                    `3:16: data.amount cannot be "money" (use text or number`,
-		"model: specification\ntimeouts:\n  open: 1h\n  piad: 1m":                                  `6:9: timeouts.piad is not a state of the specification (did you mean "paid"?)`,
+		"\ntimeouts:\n  open: 1h\n  piad: 1m":                                                      `6:9: timeouts.piad is not a state of the specification, which only model: learned allows (did you mean "paid"?)`,
 		"timeouts: {open: 15}":                                                                     `3:18: timeouts.open "15" has no unit`,
 		"timeouts: &a {<<: *a}":                                                                    "merges itself",
 		"x-a: [" + numbered("a%d", markEvery) + ", &a ! x]\n" + rule + "within: 1m\n  require: *a": negationHint,
@@ -95,7 +95,7 @@ func TestLimitsOfRules(t *testing.T) {
 		{MaxTextBytes, func(n int) string {
 			return rulesHead + strings.Repeat("#", smallDocument) + "\ndescription: " + strings.Repeat("x", n)
 		}},
-		{MaxTransitions, func(n int) string { return rulesHead + "timeouts: {" + numbered("s%d: 1m", n) + "}" }},
+		{MaxTransitions, func(n int) string { return rulesHead + "model: learned\ntimeouts: {" + numbered("s%d: 1m", n) + "}" }},
 		{MaxTransitions, func(n int) string {
 			return "name: S\ntransitions: [[[" + numbered("s%d", (n+1)/2) + "], a, t], ['*', b, t]]"
 		}},
@@ -167,7 +167,7 @@ func TestRulesRoundTrip(t *testing.T) {
 		if got, err := Parse("s", text); err != nil || !reflect.DeepEqual(*got, s) {
 			t.Fatalf("%v\n%+v\n%s", err, got, text)
 		}
-		if got, err := FromProto(s.Proto()); err != nil || !reflect.DeepEqual(*got, s) {
+		if got, err := FromRequest(s.Request()); err != nil || !reflect.DeepEqual(*got, s) {
 			t.Fatalf("%v\n%+v\n%s", err, got, text)
 		}
 	})

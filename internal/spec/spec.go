@@ -109,8 +109,10 @@ type Specification struct {
 	Prunable Prunable
 	// OnMissingModel states what happens when there is no model yet; unspecified means learn.
 	OnMissingModel typesv1.OnMissingModel
-	// FirstModel states what the model begins with; unspecified means learned.
+	// FirstModel states what the model begins with. The default is the specification itself.
 	FirstModel typesv1.FirstModel
+	// ModelByDefault is set by Normalize if nobody has named a model. A cluster then keeps a learned one: see Request.
+	ModelByDefault bool
 	// Policy states which deviations and timeouts are rejected.
 	Policy Policy
 	// HistoryLimit is how many steps of an instance are kept; 0 means DefaultHistoryLimit.
@@ -153,12 +155,7 @@ func (s *Specification) Normalize() {
 	if s.Prunable.Kind != PrunableList {
 		s.Prunable.States = nil
 	}
-	if s.OnMissingModel == typesv1.OnMissingModel_ON_MISSING_MODEL_UNSPECIFIED {
-		s.OnMissingModel = typesv1.OnMissingModel_ON_MISSING_MODEL_LEARN
-	}
-	if s.FirstModel == typesv1.FirstModel_FIRST_MODEL_UNSPECIFIED {
-		s.FirstModel = typesv1.FirstModel_FIRST_MODEL_LEARNED
-	}
+	s.normalizeModel()
 	def := DefaultPolicy()
 	for _, f := range []struct{ field, def *typesv1.ErrorAction }{
 		{&s.Policy.DeviationStillEquivalent, &def.DeviationStillEquivalent},
@@ -263,8 +260,8 @@ func (s *Specification) validateSettings() error {
 	if _, ok := typesv1.FirstModel_name[int32(s.FirstModel)]; !ok {
 		return &FieldError{Field: "model", Problem: fmt.Sprintf("has the unknown value %d", s.FirstModel), Hint: "use specification or learned", Kind: Malformed}
 	}
-	if s.FirstModel == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION && len(s.Transitions) == 0 {
-		return &FieldError{Field: "model", Problem: "is specification, and the specification has no transitions", Hint: "add transitions, or write model: learned", Kind: Malformed}
+	if s.FirstModel == ownModel && len(s.Transitions) == 0 {
+		return malformed("transitions", "are missing, so every step would be forbidden", "add transitions, or write model: learned")
 	}
 	for _, a := range []struct {
 		field string

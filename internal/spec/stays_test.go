@@ -54,11 +54,11 @@ parts:
 			if again, err := Parse("f", text); err != nil || !reflect.DeepEqual(again, s) {
 				t.Errorf("%v, or another specification from\n%s", err, text)
 			}
-			short := s.Proto()
+			short := s.Request()
 			if len(s.Parts) == 0 {
 				short.Transitions = toTransitions(s.Moves())
 			}
-			if again, err := FromProto(short); err != nil || !reflect.DeepEqual(again, s) {
+			if again, err := FromRequest(short); err != nil || !reflect.DeepEqual(again, s) {
 				t.Errorf("the message without loops gives %+v, %v", again, err)
 			}
 		})

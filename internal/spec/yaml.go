@@ -6,8 +6,6 @@ import (
 	"regexp"
 	"strings"
 	"unicode"
-
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // plainText matches texts that are written without quotes. It is narrow on purpose: scalar
@@ -45,7 +43,8 @@ func scalar(v string) string {
 
 // YAML returns the specification in its canonical form: fields in a fixed order, without those that
 // have their default value, and one transition or stay per line. A specification with parts has the parts
-// in place of the transitions. Two specifications with the same meaning give the same bytes, from
+// in place of the transitions. A model that was named is always written, since a cluster may choose
+// another without the line. Two specifications with the same meaning give the same bytes, from
 // which Parse returns the normalised specification. The error is that of Validate.
 func (s *Specification) YAML() ([]byte, error) {
 	n := *s
@@ -127,7 +126,7 @@ func (s *Specification) writeSettings(b *bytes.Buffer, field func(name, value st
 	default:
 		field("prunable_states", word(s.Prunable.Kind, prunableChoices))
 	}
-	if s.FirstModel != typesv1.FirstModel_FIRST_MODEL_LEARNED {
+	if !s.ModelByDefault {
 		field("model", word(s.FirstModel, modelChoices))
 	}
 	if w := word(s.OnMissingModel, missingChoices); w != missingChoices[0].word {

@@ -45,7 +45,7 @@ func TestConformance(t *testing.T) {
 	shows("#/specifications/order", "never taken")
 	holds(t, ctx, "the legend has nothing of learned models", `!document.querySelector('.legend').textContent.includes('unclear')`)
 
-	n.send(t, "namespaces/default/specifications", []byte(`{"name": "loan", "transitions": [{"from": "open", "action": "grant", "to": "granted"}, {"from": "open", "action": "deny", "to": "denied"}]}`))
+	n.send(t, "namespaces/default/specifications", []byte(`{"name": "loan", "model": "learned", "transitions": [{"from": "open", "action": "grant", "to": "granted"}, {"from": "open", "action": "deny", "to": "denied"}]}`))
 	n.begin(t, "loan", "l-1")
 	n.step(t, "l-1", "deny", "granted")
 	shows("#/specifications/loan", "1 warning about its model", "unclear or new")

@@ -64,7 +64,7 @@ func TestRestoreAfterTheLossOfAllData(t *testing.T) {
 	s := startServers(t, 3, "--shards", "4")
 	cl := s.dial()
 	if _, err := cl.ApplySpecification(ctx, &typesv1.Specification{
-		Name: "order", InitialState: "open", TransitionTimeout: durationpb.New(timeout),
+		Name: "order", FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: "open", TransitionTimeout: durationpb.New(timeout),
 		Transitions: []*typesv1.Transition{{From: "open", Action: "add", To: "open"}},
 	}); err != nil {
 		t.Fatal(err)

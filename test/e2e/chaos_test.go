@@ -42,7 +42,7 @@ const (
 )
 
 // chaosSpec is a specification whose verdicts do not depend on the order of concurrent steps.
-const chaosSpec = "name: probe\ninitial_state: s1\ntransitions:\n  - {from: s0, action: a, to: s1}\n  - {from: s1, action: a, to: s0}\n"
+const chaosSpec = "name: probe\nmodel: learned\ninitial_state: s1\ntransitions:\n  - {from: s0, action: a, to: s1}\n  - {from: s1, action: a, to: s0}\n"
 
 // TestChaos runs a checked workload during faults. The seed, which is logged, determines the
 // faults: -chaos.seed repeats them. Each seed has its own process and network. -parallel sets how

@@ -33,6 +33,7 @@ const (
 
 // hourly is a specification whose instances time out and are pruned after an hour.
 const hourly = `name: hourly
+model: learned
 transitions:
   - {from: left, action: ping, to: right}
   - {from: right, action: pong, to: left}

@@ -15,6 +15,7 @@ import (
 
 // timed is a specification whose instances soon time out and are pruned.
 const timed = `name: timed
+model: learned
 transitions:
   - {from: left, action: ping, to: right}
 transition_timeout: 500ms

@@ -41,7 +41,7 @@ func (s *servers) logText(nd *node) string {
 // storeBulk begins instances with so many bytes of metadata, of the specifications "a" and "b" by turns, until there are enough or a call fails.
 func storeBulk(t *testing.T, cl *client.Client, prefix string, count, bytes int) (stored int, err error) {
 	for _, name := range []string{"a", "b"} {
-		spec := &typesv1.Specification{Name: name, Transitions: []*typesv1.Transition{{From: "left", Action: "ping", To: "right"}}}
+		spec := &typesv1.Specification{Name: name, FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, Transitions: []*typesv1.Transition{{From: "left", Action: "ping", To: "right"}}}
 		if _, err := cl.ApplySpecification(t.Context(), spec); err != nil {
 			return 0, err
 		}

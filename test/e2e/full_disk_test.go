@@ -218,7 +218,7 @@ func fullDisks(t *testing.T) {
 	}
 	cl := s.dial()
 	apply := func(name string) {
-		if _, err := cl.ApplySpecification(context.Background(), &typesv1.Specification{Name: name, InitialState: "left",
+		if _, err := cl.ApplySpecification(context.Background(), &typesv1.Specification{Name: name, FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: "left",
 			Transitions: []*typesv1.Transition{{From: "left", Action: "ping", To: "right"}}}); err != nil {
 			t.Fatal(err)
 		}

@@ -36,7 +36,7 @@ func TestOutageOfSpex(t *testing.T) {
 	t.Parallel()
 	s := startServers(t, 3)
 	cl := s.dial()
-	ring := &typesv1.Specification{Name: "outage", InitialState: outageState(0), HistoryLimit: 100_000}
+	ring := &typesv1.Specification{Name: "outage", FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: outageState(0), HistoryLimit: 100_000}
 	for i := range outageStates {
 		ring.Transitions = append(ring.Transitions, &typesv1.Transition{From: outageState(i), Action: "next", To: outageState(i + 1)})
 	}

@@ -21,7 +21,7 @@ func TestRecoverFromOneDisk(t *testing.T) {
 	t.Parallel()
 	s := startServers(t, 3, "--shards", "4")
 	cl := s.dial()
-	if _, err := cl.ApplySpecification(context.Background(), &typesv1.Specification{Name: "order", InitialState: "left",
+	if _, err := cl.ApplySpecification(context.Background(), &typesv1.Specification{Name: "order", FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: "left",
 		Transitions: []*typesv1.Transition{{From: "left", Action: "ping", To: "right"}}}); err != nil {
 		t.Fatal(err)
 	}

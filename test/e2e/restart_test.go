@@ -34,7 +34,7 @@ func TestRestartWithManyInstances(t *testing.T) {
 	skipIfShort(t)
 	s := startServers(t, *restartNodes)
 	cl := s.dial()
-	if _, err := cl.ApplySpecification(context.Background(), &typesv1.Specification{Name: "many", InitialState: "left",
+	if _, err := cl.ApplySpecification(context.Background(), &typesv1.Specification{Name: "many", FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: "left",
 		Transitions: []*typesv1.Transition{{From: "left", Action: "ping", To: "right"}, {From: "right", Action: "pong", To: "left"}}}); err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,7 @@ var sealWalk = []string{"model", "seal", "walk", "--force", "--owner", "tests", 
 // specification is too large for a single log entry.
 func walkSpec(padding int) string {
 	var b strings.Builder
-	b.WriteString("name: walk\ninitial_state: s0\ntransitions:\n")
+	b.WriteString("name: walk\nmodel: learned\ninitial_state: s0\ntransitions:\n")
 	for i := range walkStates {
 		fmt.Fprintf(&b, "  - {from: s%d, action: a0, to: s%d}\n", i, (i+1)%walkStates)
 	}

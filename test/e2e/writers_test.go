@@ -17,6 +17,7 @@ import (
 // pingPong is a specification whose instances keep their whole history, since the tests check every
 // step.
 const pingPong = `name: pingpong
+model: learned
 history_limit: 100000
 transitions:
   - {from: left, action: ping, to: right}

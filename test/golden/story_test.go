@@ -10,6 +10,7 @@ import (
 type call struct{ method, path, body string }
 
 const order = `name: order
+model: learned
 transitions:
   - {from: cart, action: checkout, to: pending}
   - {from: pending, action: pay, to: paid}
@@ -18,6 +19,7 @@ transitions:
 `
 
 const ticket = `name: ticket
+model: learned
 transitions:
   - {from: open, action: assign, to: assigned}
   - {from: assigned, action: solve, to: closed}

@@ -202,7 +202,7 @@ rules: [{name: refunded-once, action: refund, require: count.refund == 0}]
 
 func TestALearningModelCountsAStepOnce(t *testing.T) {
 	atTheDesk(t, "forbidden", func(d rentalDesk) {
-		d.specify("name: door\ntransitions: [[shut, open, ajar], [ajar, close, shut]]")
+		d.specify("name: door\nmodel: learned\ntransitions: [[shut, open, ajar], [ajar, close, shut]]")
 		mustInit(d.t, d.Client, "door", "a")
 		step(d.t, d.Client, "a", "close", "shut")
 		for _, kinds := range [][]string{nil, {triage.Timeout}} {

@@ -34,7 +34,7 @@ func TestWhatIsAllowedIsNotRejected(t *testing.T) {
 				w.list = append(w.list, tr)
 			}
 		}
-		def := &typesv1.Specification{Name: w.b.spec("W"), Transitions: w.list}
+		def := &typesv1.Specification{Name: w.b.spec("W"), FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, Transitions: w.list}
 		if rapid.IntRange(0, 3).Draw(rt, "model") == 0 {
 			isModel(def)
 		}

@@ -20,7 +20,7 @@ import (
 const busyTimeout = 5 * time.Second
 
 func busy() *typesv1.Specification {
-	return &typesv1.Specification{Name: "busy", InitialState: "open", TransitionTimeout: durationpb.New(busyTimeout), Transitions: []*typesv1.Transition{
+	return &typesv1.Specification{Name: "busy", FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: "open", TransitionTimeout: durationpb.New(busyTimeout), Transitions: []*typesv1.Transition{
 		{From: "open", Action: "add", To: "open"}, {From: "open", Action: "pay", To: "paid"},
 	}}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/client"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -23,7 +25,7 @@ func isModel(s *typesv1.Specification) {
 // apply is define for cases that check the response.
 func (b *bench) apply(name, text string, change func(*typesv1.Specification)) *spexv1.ApplySpecificationResponse {
 	b.Helper()
-	s := &typesv1.Specification{Name: b.spec(name), Transitions: edges(b, text)}
+	s := &typesv1.Specification{Name: b.spec(name), FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, Transitions: edges(b, text)}
 	if change != nil {
 		change(s)
 	}
@@ -61,17 +63,46 @@ var firstCases = []compatCase{
 		b.step("bad", "b", "s2", "not rejected")
 		b.init("Own", "elsewhere", "not rejected", client.WithInitialState("s1"))
 	}},
-	{name: "a model learns unless the specification says otherwise", run: func(b *bench) {
-		for name, first := range map[string]typesv1.FirstModel{"Silent": typesv1.FirstModel_FIRST_MODEL_UNSPECIFIED, "Said": typesv1.FirstModel_FIRST_MODEL_LEARNED} {
-			for _, changed := range []bool{true, false} {
-				resp := b.apply(name, oneEdge, func(s *typesv1.Specification) { s.FirstModel = first })
-				b.want(name, spaced(resp.GetVersion(), resp.GetChanged(), enumName(resp.GetModelMode()), enumName(resp.GetFirstModel())), spaced(1, changed, "LEARNING LEARNED"))
-			}
-			b.init(name, name, "ok")
-			b.step(name, "other", "s9", "ok")
+	{name: "a specification that names no model is its own, unless it is stored as learned", run: func(b *bench) {
+		const longer = oneEdge + "; s1 -z-> s2"
+		unnamed := func(s *typesv1.Specification) { s.FirstModel = typesv1.FirstModel_FIRST_MODEL_UNSPECIFIED }
+		applied := func(name, text string, change func(*typesv1.Specification), want string) {
+			b.Helper()
+			resp := b.apply(name, text, change)
+			b.want(name, spaced(resp.GetVersion(), resp.GetChanged(), enumName(resp.GetModelMode()), enumName(resp.GetFirstModel())), want)
 		}
-		same := b.apply("Silent", oneEdge, func(s *typesv1.Specification) { s.FirstModel = typesv1.FirstModel_FIRST_MODEL_LEARNED })
-		b.want("the default written out", spaced(same.GetVersion(), same.GetChanged()), "1 false")
+		applied("Silent", oneEdge, unnamed, "1 true SEALED SPECIFICATION")
+		applied("Silent", oneEdge, isModel, "1 false SEALED SPECIFICATION")
+		b.init("Silent", "checked", "ok")
+		b.step("checked", "other", "s9", "not rejected")
+
+		applied("Said", oneEdge, nil, "1 true LEARNING LEARNED")
+		applied("Said", oneEdge, unnamed, "1 false LEARNING LEARNED")
+		applied("Said", longer, unnamed, "2 true LEARNING LEARNED")
+		b.init("Said", "learns", "ok")
+		b.step("learns", "other", "s9", "ok")
+		applied("Said", longer, isModel, "3 true SEALED SPECIFICATION")
+		applied("Said", longer, unnamed, "3 false SEALED SPECIFICATION")
+	}},
+	{name: "the stored form of a learned specification stays learned under any name", run: func(b *bench) {
+		b.apply("Stored", oneEdge, nil)
+		stored, _, err := b.m.GetSpecification(testContext(b), b.spec("Stored"), 0)
+		b.want("what earlier releases store and send", spaced(enumName(stored.GetFirstModel()), err), "UNSPECIFIED <nil>")
+		stored = proto.CloneOf(stored)
+		stored.Name = b.spec("Copy")
+		resp, err := b.m.ApplySpecification(testContext(b), stored)
+		b.want("the copy", spaced(enumName(resp.GetFirstModel()), err), "LEARNED <nil>")
+	}},
+	{name: "what only a learned model allows is refused until the model is learned", run: func(b *bench) {
+		s := &typesv1.Specification{Name: b.spec("Empty")}
+		_, err := b.m.ApplySpecification(testContext(b), s)
+		b.wantReason(err, typesv1.Reason_REASON_INVALID_ARGUMENT)
+		if !strings.Contains(err.Error(), "model: learned") {
+			b.Errorf("the error does not name the way out: %v", err)
+		}
+		b.apply("Empty", oneEdge, nil)
+		resp, err := b.m.ApplySpecification(testContext(b), s)
+		b.want("after a learned version", spaced(enumName(resp.GetFirstModel()), err), "LEARNED <nil>")
 	}},
 	{name: "an unknown first model is refused", run: func(b *bench) {
 		s := &typesv1.Specification{Name: b.spec("Odd"), Transitions: edges(b, oneEdge), FirstModel: 7}

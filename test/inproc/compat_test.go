@@ -65,7 +65,7 @@ func (b *bench) spec(name string) string { return b.prefix + name }
 // define applies a specification; change may be nil.
 func (b *bench) define(name, text string, change func(*typesv1.Specification)) {
 	b.Helper()
-	s := &typesv1.Specification{Name: b.spec(name), Transitions: edges(b, text)}
+	s := &typesv1.Specification{Name: b.spec(name), FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, Transitions: edges(b, text)}
 	if change != nil {
 		change(s)
 	}

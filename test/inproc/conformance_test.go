@@ -168,7 +168,7 @@ func TestConformanceCases(t *testing.T) {
 func TestBatchStopsBehindAReusedRequestID(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		cl := Start(t, Options{Nodes: 1, Shards: 1, Replicas: 1}).Client()
-		apply(t, cl, &typesv1.Specification{Name: "desk", Transitions: edges(t, "open -call-> open; open -mail-> open; open -visit-> open")})
+		apply(t, cl, &typesv1.Specification{Name: "desk", FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, Transitions: edges(t, "open -call-> open; open -mail-> open; open -visit-> open")})
 		for i := range 20 {
 			id := fmt.Sprint("desk-", i)
 			mustInit(t, cl, "desk", id)

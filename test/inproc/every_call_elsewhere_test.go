@@ -55,7 +55,7 @@ var callsElsewhere = []struct {
 	{"ListAffected", `{"id": "$HOP"}`, `id:$OLD`, `failed:.*didnotrespond`},
 	{"Watch", `{"from": "FROM_OLDEST", "kinds": ["REPORT_KIND_DEVIATION"]}`, `$OLD`, ``},
 	{"ReadState", `{"shard": $SHARD, "own_slots": true}`, `data:`, ``},
-	{"TrySpecification", `{"spec": "walk", "document": "{name: walk, transitions: [[left, hop, right]]}"}`, `$OLD`, namesShard},
+	{"TrySpecification", `{"spec": "walk", "document": "{name: walk, model: learned, transitions: [[left, hop, right]]}"}`, `$OLD`, namesShard},
 
 	{"InitInstance", `{"spec": "walk", "id": "$NEW"}`, `seq:1\b`, ``},
 	{"Transition", `{"id": "$NEW", "action": "ping"}`, `seq:2\b`, ``},

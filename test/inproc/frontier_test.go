@@ -43,7 +43,7 @@ func TestViolationsBehindDeviations(t *testing.T) { inBubble(t, testViolationsBe
 func testViolationsBehindDeviations(t *testing.T) {
 	c := Start(t, Options{Shards: 1})
 	cl := c.Client()
-	def := &typesv1.Specification{Name: "b1", InitialState: "s0", Transitions: transitions("s0 a s1", "s1 b s2")}
+	def := &typesv1.Specification{Name: "b1", FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: "s0", Transitions: transitions("s0 a s1", "s1 b s2")}
 	sealedModel(t, cl, def, append(transitions("s0 a s1", "s1 b s2"), initialisation("s0"))...)
 	mustInit(t, cl, "b1", "hidden")
 	step(t, cl, "hidden", "a", "s1")
@@ -101,7 +101,7 @@ func testJointDeviations(t *testing.T) {
 	const shards = 2
 	c := Start(t, Options{Shards: shards})
 	cl := c.Client()
-	def := &typesv1.Specification{Name: "b2", InitialState: "0", Transitions: transitions("0 a 1", "0 a 2", "1 b 3", "2 b 3", "2 c 3")}
+	def := &typesv1.Specification{Name: "b2", FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: "0", Transitions: transitions("0 a 1", "0 a 2", "1 b 3", "2 b 3", "2 c 3")}
 	// The model has two copies of state 1. With c from one of them, that copy becomes another copy of
 	// state 2.
 	sealedModel(t, cl, def, append(transitions("0 a 1", "0 a 1x", "0 a 2", "1 b 3", "1x b 3", "2 b 3", "2 c 3"), initialisation("0"))...)

@@ -35,7 +35,7 @@ func testContext(t testing.TB) context.Context {
 
 // pingPong returns a specification with two states.
 func pingPong(name string) *typesv1.Specification {
-	return &typesv1.Specification{Name: name, InitialState: "left", Transitions: []*typesv1.Transition{
+	return &typesv1.Specification{Name: name, FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: "left", Transitions: []*typesv1.Transition{
 		{From: "left", Action: "ping", To: "right"}, {From: "right", Action: "pong", To: "left"},
 	}}
 }

@@ -42,7 +42,7 @@ func (p *pager) read(t testing.TB, from spexv1.InstanceServiceClient) {
 
 // beginLeftAndRight begins instances one after the other, and has every third one take its step.
 func beginLeftAndRight(t testing.TB, cl *client.Client, n int) (all, left, right []string) {
-	apply(t, cl, &typesv1.Specification{Name: "sides", Transitions: edges(t, "left -ping-> right")})
+	apply(t, cl, &typesv1.Specification{Name: "sides", FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, Transitions: edges(t, "left -ping-> right")})
 	for i := range n {
 		id := fmt.Sprintf("i%02d", i)
 		time.Sleep(time.Millisecond) // advances the bubble's clock

@@ -127,7 +127,7 @@ func (s schedule) play(t *testing.T) *recorder {
 	r.c = Start(t, Options{Shards: 1, Configure: r.configure})
 	t.Cleanup(r.explain)
 	cl := r.c.Client()
-	apply(t, cl, &typesv1.Specification{Name: "clock", InitialState: "on", Transitions: []*typesv1.Transition{{From: "on", Action: "tick", To: "on"}}})
+	apply(t, cl, &typesv1.Specification{Name: "clock", FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, InitialState: "on", Transitions: []*typesv1.Transition{{From: "on", Action: "tick", To: "on"}}})
 	for half := range uint32(2) {
 		id := inShard(t, 2, half+1, "clock", 0)
 		r.acknowledged[id] = mustInit(t, cl, "clock", id).GetSeq()

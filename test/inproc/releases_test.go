@@ -28,7 +28,7 @@ type shop struct {
 
 func (s *shop) apply(t testing.TB, name string) uint64 {
 	t.Helper()
-	def := &typesv1.Specification{Name: name, Transitions: edges(t, s.spec)}
+	def := &typesv1.Specification{Name: name, FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED, Transitions: edges(t, s.spec)}
 	if s.change != nil {
 		s.change(def)
 	}

@@ -54,7 +54,7 @@ func whileSplitting(t testing.TB, c *Cluster, f func()) {
 // A split between two pages neither hides an instance from a dry run nor shows it twice.
 func dryRunAcrossSplits(t testing.TB, c *Cluster) {
 	service := spexv1.NewMigrationServiceClient(dialNode(t, c, 0))
-	req := &spexv1.TrySpecificationRequest{Spec: "counter", Document: "name: counter\ntransitions: [{from: up, action: tock, to: up}]", PageSize: 13}
+	req := &spexv1.TrySpecificationRequest{Spec: "counter", Document: "name: counter\nmodel: learned\ntransitions: [{from: up, action: tock, to: up}]", PageSize: 13}
 	sum := &spexv1.TrySpecificationResponse{}
 	for pages := 1; pages == 1 || req.PageToken != ""; pages++ {
 		page, err := service.TrySpecification(testContext(t), req)

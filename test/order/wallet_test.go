@@ -46,8 +46,8 @@ transitions:
 // names rebuilds the rules from the history.
 func walletVersion(t testing.TB, learned bool, version, names int) *typesv1.Specification {
 	text := strings.ReplaceAll(walletText, "-N", fmt.Sprint("-", names)) + fmt.Sprintf("description: version %d\n", version)
-	if !learned {
-		text += "model: specification\n"
+	if learned {
+		text += "model: learned\n"
 	}
 	s, err := compile.Parse("wallet", []byte(text))
 	if err != nil {

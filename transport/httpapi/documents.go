@@ -112,7 +112,7 @@ func (a *API) applySpecification(ctx context.Context, w http.ResponseWriter, r *
 	if err != nil {
 		return invalid("%v", err)
 	}
-	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(s.Proto())
+	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(s.Request())
 	if err != nil {
 		return err
 	}

@@ -193,7 +193,7 @@ func testCallersAreThoseOfGRPC(t *testing.T) {
 	}
 }
 
-const orderYAML = "name: order\ntransitions:\n  - {from: new, action: pay, to: paid}\nprune_timeout: 1h\n"
+const orderYAML = "name: order\ntransitions:\n  - {from: new, action: pay, to: paid}\nprune_timeout: 1h\nmodel: learned\n"
 
 func TestSpecificationsGoBothWays(t *testing.T) { synctest.Test(t, testSpecificationsGoBothWays) }
 
@@ -201,7 +201,7 @@ func testSpecificationsGoBothWays(t *testing.T) {
 	f := newFake()
 	h := startInMemory(t, f, transport.APIOptions{}, httpapi.Config{})
 	const path = "/v1/namespaces/default/specifications"
-	for _, body := range []string{orderYAML, `{"name": "order", "transitions": [{"from": "new", "action": "pay", "to": "paid"}], "prune_timeout": "1h"}`} {
+	for _, body := range []string{orderYAML, `{"name": "order", "transitions": [{"from": "new", "action": "pay", "to": "paid"}], "prune_timeout": "1h", "model": "learned"}`} {
 		f.set(func() { f.spec = nil })
 		a := h.do("POST", path, body)
 		var applied struct {
@@ -230,6 +230,7 @@ func testSpecificationsGoBothWays(t *testing.T) {
 	for i := range 9000 {
 		fmt.Fprintf(&large, "  - {from: state-%0100d, action: next, to: state-%0100d}\n", i, i+1)
 	}
+	large.WriteString("model: specification\n")
 	if a := h.do("POST", path, large.String()); a.status != http.StatusOK {
 		t.Fatalf("%d %s", a.status, a.body)
 	}

@@ -20,7 +20,7 @@ prunable =
 
 IO.puts("""
 name: #{spec}
-# With "model: specification", the states below must have the names that the program reports.
+# Without the next line, the states below must have the names that the program reports.
 model: learned
 transition_timeout: #{duration.(spec.transition_timeout())}
 prune_timeout: #{duration.(spec.prune_timeout())}

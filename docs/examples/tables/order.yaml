@@ -1,6 +1,5 @@
 # The status of an order changes its state. The rows of the other tables are actions that keep the state.
 name: order
-model: specification
 transitions:
   - {from: new, action: place, to: paid}
   - {from: paid, action: cancel, to: cancelled}

@@ -34,6 +34,7 @@ func CheckLaterRulesHalt(t *testing.T, ways map[string]func(*typesv1.Specificati
 func walletWith(t *testing.T, change func(program []*typesv1.Instruction)) *typesv1.Specification {
 	t.Helper()
 	parsed, err := compile.Parse("wallet.yaml", []byte(`name: wallet
+model: learned
 transitions: [[open, pay, open]]
 data: {amount: number}
 rules: [{name: positive, action: pay, require: data.amount + 1 > 0}]

@@ -12,3 +12,4 @@ rules:
   - {name: back, action: lend, per: [k], expect: return, within: 1h}
   - {name: due, action: bill, when: count.bill == 0, expect: settle, within: data.due - time}
 timeouts: {packed: 1h}
+model: learned

@@ -3,3 +3,4 @@ transitions:
   - [hot, bake, hot]
   - [hot, close, closed]
 transition_timeout: 1m
+model: learned

@@ -10,3 +10,4 @@ rules:
   - {name: stocked, action: stock, per: [k], require: data.s == last.s + data.n}
   - {name: tipped, action: tip, require: '!has(data.b) || data.b >= 0'}
   - {name: present, action: probe, require: has(last.b)}
+model: learned

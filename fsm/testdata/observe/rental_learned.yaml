@@ -14,3 +14,4 @@ rules:
   - {name: back, action: lend, expect: [return], within: 1h}
 timeouts: {new: 2h}
 history_limit: 24
+model: learned

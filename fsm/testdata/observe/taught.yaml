@@ -5,3 +5,4 @@ transitions:
 transition_timeout: 1h
 prune_timeout: 3h
 prunable_states: terminal
+model: learned

@@ -8,3 +8,4 @@ rules:
   - {name: eyes, action: approve, require: data.n != last.claim.n}
   - {name: answered, action: sign, for_every: [n], require: count.answer >= count.ask}
   - {name: grows, action: weigh, require: data.n >= last.n}
+model: learned

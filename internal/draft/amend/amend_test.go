@@ -60,7 +60,7 @@ name: s
 	"one line":             "name: s\ntransitions: [[a, 'it''s ]', b], [a, o'clock#1, b], [a, \"ä\\\"]\", b]«,\n  # why\n  [b, back, a],\n  [b, end, c]»] # all\n",
 	"brackets":             "name: s\ntransitions: [\n    [a, go, b]«,»  # don't ]«\n    # why\n    [b, back, a],\n    [b, end, c]»\n]\n",
 	"a comma at the end":   "name: s\ntransitions: [\n  {from: a, action: go, to: b},«\n  # why\n  {from: b, action: back, to: a},\n  {from: b, action: end, to: c},»\n]\n",
-	"an empty list":        "name: s\ninitial_state: b\ntransitions: [«\n  # why\n  [b, back, a],\n  [b, end, c]»]\n",
+	"an empty list":        "name: s\nmodel: learned\ninitial_state: b\ntransitions: [«\n  # why\n  [b, back, a],\n  [b, end, c]»]\n",
 	"all in braces":        "{description: größer, name: s, transitions: [[a, go, b]«,\n" + strings.Repeat(" ", 33) + "# why\n" + strings.Repeat(" ", 33) + "[b, back, a],\n" + strings.Repeat(" ", 33) + "[b, end, c]»]}",
 	"JSON":                 "{\n  \"name\": \"s\",\n  \"transitions\": [\n    [\"a\",\"go\",\"b\"]«,\n    [\"b\", \"back\", \"a\"],\n    [\"b\", \"end\", \"c\"]»\n  ]\n}\n",
 	"after a line with in": "name: s\ntransitions:\n  - [a, go, b]\n  - {action: note, in: [a]}«\n  # why\n  - [b, back, a]\n  - [b, end, c]»\n",
@@ -120,7 +120,7 @@ func TestTheResultMeansNoMoreThanItSays(t *testing.T) {
 		{document: parts, add: "a+x skip b+x", widen: true, lines: "[a, skip, b]"},
 		{document: parts, add: "b+y redo c+y", widen: true, lines: "[b, redo, c]", implied: "c, y --[turn]-> c, x;b, x --[redo]-> c, x"},
 		{document: parts, add: "a+x look a+x; a go b", lines: "{action: look, in: [a]};{action: look, in: [x]}", why: "each of the 2 parts"},
-		{document: "name: s\ninitial_state: a\n", add: "a go b", why: "is missing"},
+		{document: "name: s\nmodel: learned\ninitial_state: a\n", add: "a go b", why: "is missing"},
 	} {
 		res, err := Add("s", []byte(c.document), additions(c.add), c.widen)
 		if err != nil {

@@ -19,7 +19,6 @@ import (
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/spec"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -184,7 +183,7 @@ func (d *Discovery) result() (*spec.Specification, error) {
 	if !d.HasStates() {
 		return nil, fmt.Errorf("no step of %s was seen: watch for longer, or try the mapping with 'spex ingest --dry-run'", d.name)
 	}
-	s := &spec.Specification{Name: d.name, FirstModel: typesv1.FirstModel_FIRST_MODEL_SPECIFICATION}
+	s := &spec.Specification{Name: d.name}
 	transitions := d.transitions(s)
 	s.Transitions = inOrderOfReach(s.InitialState, transitions)
 	for _, action := range slices.Sorted(maps.Keys(d.stays)) {

@@ -13,7 +13,6 @@ import (
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // LogOptions say what FromLog discovers.
@@ -46,8 +45,6 @@ func FromLog(ctx context.Context, log *eventlog.Log, o LogOptions) (*Draft, erro
 	if err != nil {
 		return nil, err
 	}
-	// The specification describes the whole log, so the model has nothing left to learn.
-	s.FirstModel = typesv1.FirstModel_FIRST_MODEL_SPECIFICATION
 	traffic.nameInitial(s.InitialState)
 	if !o.Rules {
 		return NewDraft(ctx, s, traffic, nil)

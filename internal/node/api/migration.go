@@ -51,7 +51,7 @@ func compileDocument(name, document string) (*typesv1.Specification, error) {
 	if s.Name != name {
 		return nil, Malformed("spec", fmt.Sprintf("is %q, and the document is called %q", name, s.Name), "give the name of the document")
 	}
-	compiled, err := compile.Specification(s.Proto())
+	compiled, err := compile.Request(s.Request())
 	return compiled, Refusal(err)
 }
 

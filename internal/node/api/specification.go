@@ -36,6 +36,13 @@ func CheckKnown(s *typesv1.Specification) error {
 	return checkKnown(fmt.Sprintf("the specification %.*q", spec.MaxSpecNameBytes, s.GetName()), s)
 }
 
+// ChooseModel returns the definition to store for the compiled request s, which may be nil. before is the newest version, and is empty if
+// there is none. A request that names no model is its own model, unless before is learned.
+func ChooseModel(before catalog.SpecView, s *typesv1.Specification) (*typesv1.Specification, error) {
+	s, err := spec.ChooseModel(s, before.Definition)
+	return s, Refusal(err)
+}
+
 // Introduction returns the content of the command that introduces a specification. before is the
 // version that new instances follow now, and is empty if there is none. Introduction computes which
 // transitions the new model adopts from the model of this version.

@@ -33,7 +33,12 @@ func (n *Service) ApplySpecification(ctx context.Context, namespace string, s *t
 	if err := api.CheckFeatures(n.Catalog.Cluster(), s); err != nil {
 		return nil, err
 	}
-	a := &application{file: s, options: options, versions: n.Catalog.Versions(namespace, s.GetName()), level: n.Catalog.Cluster().FeatureLevel}
+	versions := history(n.Catalog.Versions(namespace, s.GetName()))
+	s, err := api.ChooseModel(versions.newest(), s)
+	if err != nil {
+		return nil, err
+	}
+	a := &application{file: s, options: options, versions: versions, level: n.Catalog.Cluster().FeatureLevel}
 	next, err := a.choose()
 	if err != nil {
 		return nil, err

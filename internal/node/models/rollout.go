@@ -66,6 +66,10 @@ func (n *Service) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRe
 		return nil, err
 	}
 	versions := history(n.Catalog.Versions(req.Namespace, req.Spec))
+	s, err := api.ChooseModel(versions.newest(), s)
+	if err != nil {
+		return nil, err
+	}
 	next, err := n.versionAfter(ctx, req, versions, s)
 	if err != nil {
 		return nil, err

@@ -2,3 +2,4 @@ name: empty
 transitions: []
 prune_timeout: 6h
 prunable_states: all
+model: learned

@@ -70,7 +70,9 @@ func Begin(t testing.TB, m client.Manager, o Options) *Set {
 		spec := fmt.Sprint("diary-", in.limit)
 		text := fmt.Sprintf("name: %s\nhistory_limit: %d\ntransitions: [{from: open, action: write, to: open}]\n", spec, in.limit)
 		if o.Mark != "" {
-			text += "model: specification\ndata: {note: text, left: text, right: text}\n"
+			text += "data: {note: text, left: text, right: text}\n"
+		} else {
+			text += "model: learned\n"
 		}
 		if _, err := m.ApplyYAML(ctx, "diary.yaml", []byte(text)); err != nil {
 			t.Fatal(err)

@@ -34,7 +34,7 @@ type player struct {
 }
 
 func newPlayer(t *testing.T, document string) *player {
-	s, err := compile.Parse(t.Name(), []byte("name: s\ntransitions: [[s, a, s], [s, b, s], [s, c, s]]\n"+document))
+	s, err := compile.Parse(t.Name(), []byte("name: s\nmodel: learned\ntransitions: [[s, a, s], [s, b, s], [s, c, s]]\n"+document))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -91,7 +91,7 @@ func (w workload) specification() (*spec.Specification, error) {
 		return spec.Parse(rulesSpecName, []byte(rulesDocument))
 	}
 	// A short history, so that a long run does not fill the disks with it.
-	s := &spec.Specification{Name: w.specName(), Transitions: []spec.Transition{tick}, HistoryLimit: 100}
+	s := &spec.Specification{Name: w.specName(), Transitions: []spec.Transition{tick}, HistoryLimit: 100, FirstModel: typesv1.FirstModel_FIRST_MODEL_LEARNED}
 	if w == workloadOrders {
 		s.Transitions, s.FirstModel = orderSteps, typesv1.FirstModel_FIRST_MODEL_SPECIFICATION
 	}

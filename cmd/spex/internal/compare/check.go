@@ -46,7 +46,7 @@ EXTRA_BEHAVIOUR (the model does something forbidden), COVERAGE_GAP (the model do
 forbidden, but lacks parts of the specification) and BRANCHING_MISMATCH (choices are made
 at different points).
 
-With 'model: specification', the command checks what instances did, which an export writes
+Unless the model is learned, the command checks what instances did, which an export writes
 to .NAME.happened beside the model, and also compares states by name. It does not check
 rules and timeouts: 'spex deviations' does.
 
@@ -140,12 +140,15 @@ func warnAboutModels(a *cli.App, out checkJSON) {
 	}
 }
 
-// noteOtherGate says what to do if a specification with `model: specification` has failed the check.
+// noteOtherGate says what to do if a specification that is its own model has failed the check.
 func noteOtherGate(a *cli.App, specs map[string]loadedSpec, out checkJSON) {
 	for _, m := range out.Models {
 		if s, ok := specs[m.Spec]; ok && m.Equivalent != nil && !*m.Equivalent && lookup.Judges(s.spec.Proto()) {
 			a.Notef("%s passes only if instances took every transition of %s, and no other. To fail only for what went wrong, rules and timeouts included, "+
 				"run 'spex deviations --spec %s --fail-on-deviation --fail-on-unchecked' instead.", m.File, m.Spec, view.ShellWord(m.Spec))
+			if s.spec.ModelByDefault {
+				a.Notef("If the program has its own names for states, add 'model: learned' to %s.", s.file)
+			}
 		}
 	}
 }

@@ -191,7 +191,7 @@ func compareModel(out *checkedModelJSON, s *spec.Specification, transitions []mo
 	return nil
 }
 
-// forbiddenByName explains the first transition that a specification with `model: specification` forbids. Equivalence does not find all
+// forbiddenByName explains the first transition that a specification forbids that is its own model. Equivalence does not find all
 // of them: it ignores the names of states, and what nothing leads to.
 func forbiddenByName(s *spec.Specification, transitions []model.Transition) (reason, explanation string) {
 	definition := s.Proto()

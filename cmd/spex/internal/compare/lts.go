@@ -335,6 +335,7 @@ func writeSpec(a *cli.App, source, path string, system *lts.System) error {
 	if err != nil {
 		return err
 	}
+	s.ModelByDefault = true
 	text, err := s.YAML()
 	if err != nil {
 		return err

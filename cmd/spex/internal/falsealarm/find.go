@@ -146,7 +146,7 @@ func (s Search) Spec(applied *spec.Specification) (string, error) {
 			return
 		}
 		named = append(named, path)
-		if proto.Equal(found.Proto(), applied.Proto()) {
+		if stored := applied.Proto(); proto.Equal(found.Replacing(stored).Proto(), stored) {
 			same = append(same, path)
 		}
 	})

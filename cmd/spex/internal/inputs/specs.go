@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/lts"
 	"github.com/spexio/spex/internal/lts/ltsfile"
@@ -30,33 +28,16 @@ const Stdio = "-"
 
 // ParseSpecs reads all files, and shows the warnings of lint. The error joins the problems of all of them.
 func ParseSpecs(a *cli.App, files []string) ([]*spec.Specification, error) {
-	specs, _, err := parseSpecs(a, files, false)
+	specs, _, err := ParseSpecsAndWarnings(a, files)
 	return specs, err
 }
 
-// ParseSpecsToApply is like ParseSpecs. It also shows the warning of LintDocument, which matters only to a cluster, and returns the
-// warnings of each specification.
-func ParseSpecsToApply(a *cli.App, files []string) ([]*spec.Specification, [][]string, error) {
-	return parseSpecs(a, files, true)
-}
-
-// LintDocument returns the findings that only the text of a valid specification shows: once it is parsed, a default looks like a choice.
-func LintDocument(s *spec.Specification, data []byte) []spec.Finding {
-	var said struct{ Model string }
-	if s.FirstModel != typesv1.FirstModel_FIRST_MODEL_LEARNED || yaml.Unmarshal(data, &said) != nil || said.Model != "" {
-		return nil
-	}
-	return []spec.Finding{{
-		Severity: spec.Warning, Code: "NO_MODEL", Message: "there is no line model, so steps are not checked until a model is learned or imported",
-		Hint: "add 'model: specification' to check every step, or 'model: learned' if that is meant",
-	}}
-}
-
-func parseSpecs(a *cli.App, files []string, toApply bool) (specs []*spec.Specification, warnings [][]string, err error) {
+// ParseSpecsAndWarnings is like ParseSpecs, and also returns the warnings of each specification.
+func ParseSpecsAndWarnings(a *cli.App, files []string) (specs []*spec.Specification, warnings [][]string, err error) {
 	var errs []error
 	from := map[string]string{}
 	for _, file := range files {
-		s, data, err := parseSpec(a, file)
+		s, err := parseSpec(a, file)
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -65,11 +46,6 @@ func parseSpecs(a *cli.App, files []string, toApply bool) (specs []*spec.Specifi
 			errs = append(errs, fmt.Errorf("%s: the specification %q is in %s too: keep one of them", file, s.Name, other))
 		}
 		found := compile.Warnings(s)
-		if toApply {
-			for _, f := range LintDocument(s, data) {
-				found = append(found, fmt.Sprintf("%s (%s)", f.Message, f.Hint))
-			}
-		}
 		for _, warning := range found {
 			a.Warnf("%s: %s", file, warning)
 		}
@@ -90,17 +66,17 @@ func noteAnyState(a *cli.App, file string, data []byte, s *spec.Specification) {
 	}
 }
 
-func parseSpec(a *cli.App, file string) (*spec.Specification, []byte, error) {
+func parseSpec(a *cli.App, file string) (*spec.Specification, error) {
 	name, data, err := ReadSpecDocument(a, file)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	s, notes, err := DecodeSpec(name, data)
 	if err == nil {
 		NoteDiagram(a, name, notes)
 		noteAnyState(a, name, data, s)
 	}
-	return s, data, err
+	return s, err
 }
 
 // ReadSpecDocument reads a file, or standard input for "-", and returns its name for messages.

@@ -25,7 +25,7 @@ const conformanceHelp = `Spex records every step, and shows its conformance:
 
 The exit status is 1 for a forbidden step. on_error of the specification can change that.
 
-Without the line "model: specification", a step can also be new (allowed, but not learned)
+With "model: learned", a step can also be new (allowed, but not learned)
 or unclear, and during learning only a broken rule gives status 1: see
 docs/models.md#review-the-deviations.`
 

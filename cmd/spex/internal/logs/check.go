@@ -76,7 +76,7 @@ an apostrophe before a name that a spreadsheet would take for a formula. Its col
   depends_on_order  true if another order of equal times avoids the deviation
   reason            the explanation, in which step 1 is the beginning of the case
 
-Without the line model: specification, the command learns from the log, on one processor.
+With model: learned, the command learns from the log, on one processor.
 It finds the first action of each case that the specification does not allow after those
 before it, and reads states only with --state.
 ` + stepsHelp + "\n" + mappingHelp + inputs.LogHelp,
@@ -270,7 +270,7 @@ func (c *logCheck) note(a *cli.App, log *eventlog.Log, s *logcheck.Summary) {
 		a.Notef("%s", note)
 	}
 	if c.reading.Learned() && c.reading.Mode() != logcheck.StatesAlone {
-		a.Notef("%s has no 'model: specification', so states may have any names: only the order of actions is checked, up to the first forbidden one of an instance.", c.definition.GetName())
+		a.Notef("%s has 'model: learned', so states may have any names: only the order of actions is checked, up to the first forbidden one of an instance.", c.definition.GetName())
 	}
 	c.clock.note(a, "")
 	c.values.warn(a, log, c.log, c.definition)

@@ -246,7 +246,7 @@ func (m *mappingCheck) report(s *logcheck.Summary, list *spexv1.ListDeviationsRe
 		switch kind := b.GetKind(); {
 		case shownByFindings(b), kind == triage.RuleCannotFail:
 		case kind == triage.Learning:
-			out.spots = append(out.spots, [2]string{b.GetSpec() + " has no 'model: specification'", "Only the order of actions is checked."})
+			out.spots = append(out.spots, [2]string{b.GetSpec() + " has 'model: learned'", "Only the order of actions is checked."})
 		case kind == triage.NoSteps:
 			out.spots = append(out.spots, [2]string{b.GetSpec() + " has no step", ""})
 		default:

@@ -46,7 +46,7 @@ created if it does not exist.
 A model that is still learning is written as closed, so that the file can go into
 production unchanged; --keep-learning writes its real mode.
 
-With 'model: specification', a second file, DIR/.NAME.happened, has the transitions that
+Unless the model is learned, a second file, DIR/.NAME.happened, has the transitions that
 instances of the newest version took, also forbidden ones. 'spex check' reads it: keep
 both files together.
 

@@ -158,7 +158,7 @@ and ends with status 1, and the model continues to learn. --force accepts the st
 with an owner and a reason that 'spex model history' keeps. The command warns of steps
 that use a name of the specification for another state, and so does 'spex model get'.
 
-A model that began as its specification (model: specification) is sealed from the
+A model that began as its specification, which is the default, is sealed from the
 beginning. The command reduces it to the steps that were seen so far: any other step that
 the specification allows is then reported as new.`,
 		Args: cli.ExactArgs("SPEC"),

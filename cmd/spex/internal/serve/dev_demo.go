@@ -17,7 +17,6 @@ import (
 )
 
 const demoSpec = `name: order
-model: specification
 transitions:
   - {from: cart, action: checkout, to: pending}
   - {from: pending, action: pay, to: paid}

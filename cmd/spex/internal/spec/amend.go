@@ -189,6 +189,7 @@ func (f amendFlags) amend(ctx context.Context, a *cli.App, c *client.Client, fil
 	if err != nil {
 		return out, fmt.Errorf("%s: %w", file, err)
 	}
+	s = s.Replacing(applied.spec.Proto())
 	out = amendedJSON{
 		File: file, Name: s.Name, Version: applied.version, Differed: !proto.Equal(s.Proto(), applied.spec.Proto()),
 		Added: []acceptanceJSON{}, Omitted: []acceptanceJSON{},

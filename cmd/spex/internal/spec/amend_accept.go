@@ -199,8 +199,10 @@ func (r *falseAlarm) close() (err error) {
 	if r.next, err = compile.Parse(file, r.amended); err != nil {
 		return err
 	}
+	newest := r.applied.Proto()
+	r.next = r.next.Replacing(newest)
 	// The cluster has the result already if the response to an earlier run was lost.
-	if newest := r.applied.Proto(); !proto.Equal(r.old.Proto(), newest) && !proto.Equal(r.next.Proto(), newest) {
+	if !proto.Equal(r.old.Replacing(newest).Proto(), newest) && !proto.Equal(r.next.Proto(), newest) {
 		return cli.AnswerNo("%s differs from version %d of %q, so nothing is changed: update the file, or apply it with 'spex spec apply %s', and run the command again",
 			file, r.base, r.old.Name, view.ShellWord(file))
 	}

@@ -31,8 +31,7 @@ func newSpecDiscoverCommand(a *cli.App) *cobra.Command {
 		Long: `Derive a specification from an event log (CSV, .xlsx or XES) by the directly-follows
 relation: the state is the last activity, unless --state names a column, and each
 step that occurs in the log is a transition. With --state, an event __initialisation__
-names the initial state. The specification has the line model: specification, so that every
-step is checked from the first one.
+names the initial state.
 
 Each transition has its count. One that at most 1 in 200 instances took is marked as rare,
 with an example, since it may be a bug. In a small log, one or two instances are rare too.

@@ -63,7 +63,7 @@ func lintSpec(a *cli.App, file string) (lintJSON, error) {
 	for _, n := range notes {
 		out.Findings = append(out.Findings, findingJSON{Severity: string(spec.Note), Code: "DIAGRAM", Line: n.Line, Message: n.Message, Hint: n.Hint})
 	}
-	for _, f := range append(compile.Lint(s), inputs.LintDocument(s, data)...) {
+	for _, f := range compile.Lint(s) {
 		out.Findings = append(out.Findings, findingJSON{Severity: string(f.Severity), Code: f.Code, Message: f.Message, Hint: f.Hint})
 	}
 	return out, nil

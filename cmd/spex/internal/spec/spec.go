@@ -16,6 +16,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/spec"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -128,7 +129,7 @@ It cannot tell the result for:
 			if err != nil {
 				return err
 			}
-			specs, warnings, err := inputs.ParseSpecsToApply(a, args)
+			specs, warnings, err := inputs.ParseSpecsAndWarnings(a, args)
 			if err != nil {
 				return err
 			}
@@ -163,10 +164,13 @@ func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []strin
 	out := []specAppliedJSON{}
 	var failure error
 	for i, s := range specs {
-		resp, err := c.ApplyWith(ctx, s.Proto(), options)
+		resp, err := c.ApplyWith(ctx, s.Request(), options)
 		if err != nil {
 			failure = fmt.Errorf("%s: %w", files[i], err)
 			break
+		}
+		if s.ModelByDefault && resp.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_LEARNED {
+			a.Notef("%s: %s stays learned: add 'model: specification' to check every step against the file, or 'model: learned' to keep it so", files[i], s.Name)
 		}
 		out = append(out, specAppliedJSON{
 			File:         files[i],
@@ -251,7 +255,7 @@ func drawAcceptances(w io.Writer, what string, list []view.TransitionJSON, count
 	}
 }
 
-// needsNoModel reports whether a specification has `model: specification`, and nobody has made it learn. Messages then leave the model out.
+// needsNoModel reports whether a specification is its own model, and nobody has made it learn. Messages then leave the model out.
 func needsNoModel(firstModel, mode string) bool {
 	return firstModel == "specification" && mode == "sealed"
 }

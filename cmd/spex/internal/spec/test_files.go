@@ -106,7 +106,7 @@ func readNamed(a *cli.App, specFile string, files, pages []string) ([]*suite, er
 }
 
 func readSuite(a *cli.App, specFile string, files ...string) (*suite, error) {
-	specs, _, err := inputs.ParseSpecsToApply(a, []string{specFile})
+	specs, err := inputs.ParseSpecs(a, []string{specFile})
 	if err != nil {
 		return nil, err
 	}

@@ -70,8 +70,12 @@ func trySpecs(ctx context.Context, a *cli.App, c *client.Client, files []string,
 	var worse uint64
 	progress := a.StartProgress(func() string { return "the shards judge their histories" })
 	for i, s := range specs {
-		resp, err := c.TrySpecification(ctx, s.Proto(), limit)
+		resp, err := c.TrySpecification(ctx, s.Request(), limit)
 		if resp != nil {
+			if version := resp.GetCurrentVersion(); s.ModelByDefault && version != 0 {
+				current, _, _ := c.GetSpecification(ctx, s.Name, version) // only a remark depends on it
+				s = s.Replacing(current)
+			}
 			t := trialToJSON(files[i], s, resp)
 			t.addRuleTitles(ctx, c, s.Proto())
 			out, worse = append(out, t), worse+t.Forbidden+t.Refused+t.Overdue

@@ -61,7 +61,7 @@ func (n Node) Apply(ctx context.Context, a *cli.App, specs []*spec.Specification
 	}
 	defer c.Close()
 	for _, s := range specs {
-		message := s.Proto()
+		message := s.Request()
 		if _, err := c.ApplyWith(ctx, message, &spexv1.ApplyOptions{Deliberate: true, WithoutRollout: true}); err != nil {
 			return fmt.Errorf("apply %s: %w", message.GetName(), err)
 		}

@@ -1,4 +1,5 @@
 name: deposit
+model: learned
 description: Money that a guest gets back.
 transitions:
   - [held, deduct, held]

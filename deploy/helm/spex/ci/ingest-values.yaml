@@ -7,7 +7,6 @@ specifications:
   shop:
     order: |
       name: order # {{ as it is written }}
-      model: specification
       transitions: [[off, switch, on]]
 networkPolicy:
   clients:

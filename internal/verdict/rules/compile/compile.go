@@ -22,7 +22,17 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Specification validates a message from a client, and returns the form that is stored: normalised, and with a program for each
+// Request is Specification for a message that is to be applied. If m leaves its model to the node, so does the result, until
+// spec.ChooseModel.
+func Request(m *typesv1.Specification) (*typesv1.Specification, error) {
+	compiled, err := Specification(m)
+	if err == nil && spec.LeavesModel(m) {
+		spec.LeaveModel(compiled)
+	}
+	return compiled, err
+}
+
+// Specification validates a message, and returns the form that is stored: normalised, and with a program for each
 // rule. It ignores the programs of m. The error is a *spec.FieldError.
 func Specification(m *typesv1.Specification) (*typesv1.Specification, error) {
 	s, err := spec.FromProto(m)

@@ -151,7 +151,7 @@ func TestLimitOfNodes(t *testing.T) {
 }
 
 func TestLint(t *testing.T) {
-	const base = "name: s\ntransitions: [[new, pay, paid], [paid, remind, paid], [paid, ship, sent], [paid, cancel, gone]]\n"
+	const base = "name: s\nmodel: learned\ntransitions: [[new, pay, paid], [paid, remind, paid], [paid, ship, sent], [paid, cancel, gone]]\n"
 	rule := func(fields string) string { return base + "rules: [{name: r, " + fields + "}]\n" }
 	for text, want := range map[string]string{
 		rule("action: ship, require: time > last.pay.time"):                                    "",

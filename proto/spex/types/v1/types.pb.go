@@ -381,7 +381,8 @@ func (ErrorAction) EnumDescriptor() ([]byte, []int) {
 type FirstModel int32
 
 const (
-	// The same as LEARNED.
+	// LEARNED if the specification has on_missing_model, as every stored one has. Otherwise SPECIFICATION, unless the newest
+	// version is learned: then it stays so.
 	FirstModel_FIRST_MODEL_UNSPECIFIED FirstModel = 0
 	// The model begins empty and learns from steps until it is sealed.
 	FirstModel_FIRST_MODEL_LEARNED FirstModel = 1

@@ -1,3 +1,4 @@
 name: Arrow
 transitions:
   - [s0, a, s1]
+model: learned

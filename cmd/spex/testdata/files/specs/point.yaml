@@ -1,3 +1,4 @@
 name: Point
 transitions:
   - [s0, a, s0]
+model: learned

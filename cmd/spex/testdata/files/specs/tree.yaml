@@ -6,3 +6,4 @@ transitions:
   - [s0, a, s2]
   - [s1, b, s3]
   - [s1, c, s4]
+model: learned
