@@ -32,7 +32,7 @@ type Engine interface {
 	ListInstances(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error)
 	MigrateInstances(ctx context.Context, req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error)
 
-	ApplySpecification(ctx context.Context, namespace string, spec *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error)
+	ApplySpecification(ctx context.Context, namespace string, spec *typesv1.Specification, options *spexv1.ApplyOptions) (*spexv1.ApplySpecificationResponse, error)
 	GetSpecification(ctx context.Context, namespace, name string, version uint64) (*typesv1.Specification, uint64, error)
 	ListModels(ctx context.Context, req *spexv1.ListModelsRequest) (*spexv1.ListModelsResponse, error)
 	// ReadModel returns a whole model in one response. TakeModel receives a whole import in one
@@ -253,9 +253,13 @@ func (m *inProcess) List(ctx context.Context, filter ListFilter) iter.Seq2[*spex
 	})
 }
 
-func (m *inProcess) ApplySpecification(ctx context.Context, spec *typesv1.Specification) (resp *spexv1.ApplySpecificationResponse, err error) {
+func (m *inProcess) ApplySpecification(ctx context.Context, spec *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
+	return m.ApplyWith(ctx, spec, nil)
+}
+
+func (m *inProcess) ApplyWith(ctx context.Context, spec *typesv1.Specification, options *spexv1.ApplyOptions) (resp *spexv1.ApplySpecificationResponse, err error) {
 	err = m.do(ctx, func(ctx context.Context) error {
-		resp, err = m.engine.ApplySpecification(ctx, m.opts.Namespace, spec)
+		resp, err = m.engine.ApplySpecification(ctx, m.opts.Namespace, spec, options)
 		return err
 	})
 	m.versions.noteApplied(spec, resp, err)

@@ -53,8 +53,10 @@ type Manager interface {
 	ApplyYAML(ctx context.Context, file string, data []byte) (*Applied, error)
 	// ApplyYAMLAsync is ApplyYAML without waiting for a server; see Client.ApplyYAMLAsync.
 	ApplyYAMLAsync(file string, data []byte) error
-	// ApplySpecification stores a specification, or a new version of it.
+	// ApplySpecification stores a specification, or a new version of it, to which running instances move.
 	ApplySpecification(ctx context.Context, spec *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error)
+	// ApplyWith is ApplySpecification with options. A manager in process opens no rollout, and its file always replaces a later one.
+	ApplyWith(ctx context.Context, spec *typesv1.Specification, options *spexv1.ApplyOptions) (*spexv1.ApplySpecificationResponse, error)
 	// GetSpecification reads a specification and its version; 0 asks for the newest.
 	GetSpecification(ctx context.Context, name string, version uint64) (*typesv1.Specification, uint64, error)
 	// MigrateInstances moves all instances that can move; see Client.MigrateInstances.

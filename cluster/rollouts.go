@@ -15,8 +15,9 @@ import (
 const (
 	// rolloutEvery is how often a node looks for rollouts to end and for moves to continue.
 	rolloutEvery = time.Second
-	// sweepEvery is how often the catalog's leader looks for instances that an ended rollout has left behind.
-	sweepEvery = 10 * time.Second
+	// sweepEvery is how often the catalog's leader looks for instances that an ended rollout has left behind, and sweepRarely how often
+	// once all of them have finished.
+	sweepEvery, sweepRarely = 10 * time.Second, time.Hour
 	// movePrincipal is who ends rollouts and moves instances without a request.
 	movePrincipal = "spex/rollout"
 )
@@ -85,8 +86,11 @@ func (c *catalogReplica) tendRollout(ctx context.Context, w *watchedRollout, now
 		}
 		c.node.log.Info("a rollout has ended by itself", "namespace", key.Namespace, "spec", key.Name)
 	}
-	w.stuck = service.Sweep(ctx, key, w.stuck)
-	return sweepEvery
+	var more bool
+	if w.stuck, more = service.Sweep(ctx, key, w.stuck); more {
+		return sweepEvery
+	}
+	return sweepRarely
 }
 
 // laterMoves continues the moves of instances that requests had no time for. It is safe for concurrent use. If the node stops first,

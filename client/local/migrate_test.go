@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/spec"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 func TestRetentionReachesFinishedInstances(t *testing.T) {
@@ -64,7 +66,8 @@ func TestAMigrationByMetadataCountsLikeAnyOther(t *testing.T) {
 				must(m.Transition(ctx, fmt.Sprint(i), "deliver", ""))(t)
 			}
 		}
-		must(m.ApplyYAML(ctx, "parcel.yaml", []byte(parcel+"history_limit: 50\n")))(t)
+		next := must(spec.Parse("parcel.yaml", []byte(parcel+"history_limit: 50\n")))(t)
+		must(m.ApplyWith(ctx, next.Proto(), &spexv1.ApplyOptions{KeepInstances: true}))(t)
 		for _, where := range []string{`meta.to == "a" && id < "3"`, `has(meta.from)`, `has(meta.to) && meta.to == "b"`} {
 			results += fmt.Sprintln(must(m.MigrateMatching(ctx, "parcel", fmt.Sprintf(form, where)))(t))
 		}
@@ -72,5 +75,20 @@ func TestAMigrationByMetadataCountsLikeAnyOther(t *testing.T) {
 	}
 	if got, want := migrate("%s"), migrate("%s || seq < 0"); got != want || strings.Count(got, "moved:") != 2 {
 		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
+func TestRunningInstancesFollowTheFile(t *testing.T) {
+	const parcel = "name: parcel\nmodel: specification\ntransitions: [[sent, %s, gone]]\n"
+	ctx := t.Context()
+	m := must(Open(ctx, Options{}))(t)
+	defer closed(t, m)
+	must(m.ApplyYAML(ctx, "parcel.yaml", fmt.Appendf(nil, parcel, "deliver")))(t)
+	must(m.Init(ctx, "parcel", "a"))(t)
+	must(m.Init(ctx, "parcel", "b"))(t)
+	must(m.ApplyYAML(ctx, "parcel.yaml", fmt.Appendf(nil, parcel, "collect")))(t)
+	must(m.Transition(ctx, "a", "collect", ""))(t)
+	if got, _ := m.Transition(ctx, "b", "deliver", ""); got.GetConformance() != "forbidden" {
+		t.Errorf("the removed step: %v", got)
 	}
 }

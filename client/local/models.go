@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/node/api"
@@ -17,8 +19,8 @@ import (
 
 // ApplySpecification makes s the newest version, and moves the running instances. Only this process has the directory, so no old code
 // runs beside it.
-func (e *engine) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
-	if err := api.CheckNamespace(&namespace); err != nil {
+func (e *engine) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification, options *spexv1.ApplyOptions) (*spexv1.ApplySpecificationResponse, error) {
+	if err := cmp.Or(api.CheckNamespace(&namespace), api.CheckApplyOptions(options)); err != nil {
 		return nil, clientError(err)
 	}
 	if err := api.CheckKnown(s); err != nil {
@@ -28,7 +30,9 @@ func (e *engine) ApplySpecification(ctx context.Context, namespace string, s *ty
 	if err != nil {
 		return nil, clientError(api.Refusal(err))
 	}
-	return clientResult(e.service.ApplySpecification(ctx, namespace, def, &spexv1.ApplyOptions{Deliberate: true, WithoutRollout: true}))
+	options = proto.CloneOf(cmp.Or(options, &spexv1.ApplyOptions{}))
+	options.Deliberate, options.WithoutRollout = true, true
+	return clientResult(e.service.ApplySpecification(ctx, namespace, def, options))
 }
 
 // GetSpecification returns a version of a specification.

@@ -446,7 +446,7 @@ func TestANewRuleThatOlderInstancesLackIsABlindSpot(t *testing.T) {
 	for _, line := range []string{"init parcel running", "init parcel finished", "transition finished send"} {
 		d.spex(fields("instance " + line)...)
 	}
-	d.apply(plain + "rules: [{name: light, action: weigh, require: data.kilos <= 30}]\n")
+	d.spex("spec", "apply", "--migrate=false", d.file("parcel.yaml", plain+"rules: [{name: light, action: weigh, require: data.kilos <= 30}]\n"))
 	d.spex("instance", "init", "parcel", "newer")
 	d.spex("instance", "transition", "newer", "weigh", "--data", "kilos=1")
 	if text := d.fails("deviations", "--fail-on-unchecked"); !strings.Contains(text, "1 instance without the newest rules") {

@@ -226,7 +226,7 @@ func TestAFalseAlarmChangesNoRetention(t *testing.T) {
 	s := newAlarms(t, startServer(t), alarmingOrder)
 	s.steps("init order old")
 	s.write("specs/order.yaml", s.file()+"prune_timeout: 1d\nprunable_states: all\n")
-	s.says("spec apply specs/order.yaml", cli.ExitOK)
+	s.says("spec apply --migrate=false specs/order.yaml", cli.ExitOK)
 	s.steps("init order a; !a '' sent")
 	command := s.advice()
 	namespace := " --namespace=" + s.sh.env["SPEX_NAMESPACE"]

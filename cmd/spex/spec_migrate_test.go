@@ -9,11 +9,11 @@ import (
 
 func TestApplySaysWhatANewRetentionNeeds(t *testing.T) {
 	const parcel = "name: parcel\nmodel: specification\ntransitions: [[sent, deliver, delivered]]\n"
-	const pruned, advice = parcel + "prune_timeout: 30d\nprunable_states: terminal\n", "does not reach 1 instance of other versions: run 'spex spec migrate parcel'"
+	const pruned, advice = parcel + "prune_timeout: 30d\nprunable_states: terminal\n", "does not reach 1 instance of other versions: see 'spex spec migrate parcel'"
 	sh := newShell(startServer(t))
 	apply := func(document string) string {
 		sh.stdin = document
-		return sh.mustRun(t, cli.ExitOK, "spec", "apply", "-")
+		return sh.mustRun(t, cli.ExitOK, "spec", "apply", "--migrate=false", "-")
 	}
 	apply(parcel)
 	sh.mustRun(t, cli.ExitOK, "instance", "init", "parcel", "p-1")

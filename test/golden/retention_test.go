@@ -2,6 +2,7 @@ package golden
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,9 +34,14 @@ func TestRetentionOnReleasedData(t *testing.T) {
 	must(c.Init(ctx, "parcel", "running"))
 	must(c.Init(ctx, "parcel", "finished"))
 	must(c.Transition(ctx, "finished", "deliver", ""))
-	must(c.ApplyYAML(ctx, "parcel.yaml", []byte(parcel+"prune_timeout: 1h\nprunable_states: terminal\n")))
-	if got, err := c.MigrateInstances(ctx, "parcel"); err != nil || got.Moved != 2 || len(got.Stayed) > 0 {
-		t.Errorf("the migration: %v, %v", got, err)
+	if got, err := c.ApplyYAML(ctx, "parcel.yaml", []byte(parcel+"prune_timeout: 1h\nprunable_states: terminal\n")); got.GetMove().GetMoved() != 2 {
+		t.Errorf("the new retention: %v, %v", got, err)
+	}
+	// A node of the last release could lead the catalog, and would not end the rollout.
+	must(c.ApplyYAML(ctx, "letter.yaml", []byte("{name: letter, model: specification, transitions: [[sent, lose, lost]]}")))
+	got, err := c.ApplyYAML(ctx, "letter.yaml", []byte("{name: letter, model: specification, transitions: [[sent, read, done]]}"))
+	if !got.GetRolloutOpen() || !strings.Contains(strings.Join(got.GetNotes(), " "), "spex spec rollout finish letter") {
+		t.Errorf("a removed step: %v, %v", got, err)
 	}
 	const old = `event_age > duration("1h")`
 	failure := func(_ any, err error) error { return err }

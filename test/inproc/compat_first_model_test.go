@@ -29,7 +29,7 @@ func (b *bench) apply(name, text string, change func(*typesv1.Specification)) *s
 	if change != nil {
 		change(s)
 	}
-	resp, err := b.m.ApplySpecification(testContext(b), s)
+	resp, err := b.m.ApplyWith(testContext(b), s, atOnce)
 	if err != nil {
 		b.Fatalf("apply %s: %v", name, err)
 	}

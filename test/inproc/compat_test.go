@@ -69,7 +69,7 @@ func (b *bench) define(name, text string, change func(*typesv1.Specification)) {
 	if change != nil {
 		change(s)
 	}
-	if _, err := b.m.ApplySpecification(testContext(b), s); err != nil {
+	if _, err := b.m.ApplyWith(testContext(b), s, atOnce); err != nil {
 		b.Fatalf("apply %s: %v", name, err)
 	}
 }

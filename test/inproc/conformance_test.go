@@ -46,7 +46,7 @@ func (w workshop) specify(text string, opts ...specOption) *client.Applied {
 	for _, change := range opts {
 		change(s)
 	}
-	applied, err := w.m.ApplySpecification(w.Context(), s)
+	applied, err := w.m.ApplyWith(w.Context(), s, atOnce)
 	w.must(err)
 	return applied
 }

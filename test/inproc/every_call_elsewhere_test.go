@@ -72,7 +72,7 @@ var callsElsewhere = []struct {
 	{"RejectDeviations", `{"spec": "walk", "transitions": [$EDGE], "owner": "tests", "reason": "wrong"}`, `^\{`, ``},
 	{"AcceptDeviations", `{"spec": "walk", "transitions": [$EDGE], "owner": "tests", "reason": "tolerated", "force": true}`, `^\{`, `failed:.*shardswillfollow`},
 	{"ListModelHistory", `{"spec": "walk"}`, `reason:tolerated`, ``},
-	{"ApplySpecification", `{"data": "$LONGER"}`, `version:2\b`, ``},
+	{"ApplySpecification", `{"data": "$LONGER", "options": {"keep_instances": true}}`, `version:2\b`, ``},
 	{"MigrateInstances", `{"spec": "walk"}`, `moved:1\b`, namesShard},
 	{"ChangeRollout", `{"spec": "walk", "action": 1, "document": "{name: walk, model: specification, transitions: [[left, run, right]]}"}`, `rollout_open:true`, ``},
 	{"ChangeRollout", `{"spec": "walk", "action": "ROLLOUT_ACTION_ABORT"}`, `restored:true`, ``},

@@ -174,3 +174,9 @@ func within(t testing.TB, limit time.Duration, what string, f func()) {
 		t.Fatalf("%s took %v, want at most %v", what, took, limit)
 	}
 }
+
+// atOnce applies a file without a rollout, and forNew only for new instances.
+var (
+	atOnce = &spexv1.ApplyOptions{Deliberate: true, WithoutRollout: true}
+	forNew = &spexv1.ApplyOptions{Deliberate: true, KeepInstances: true}
+)

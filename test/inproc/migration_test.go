@@ -26,7 +26,7 @@ func counterSpec(t *testing.T, rest string) *typesv1.Specification {
 
 func applyCounter(t *testing.T, cl *client.Client, rest string) {
 	t.Helper()
-	if _, err := cl.ApplySpecification(testContext(t), counterSpec(t, rest)); err != nil {
+	if _, err := cl.ApplyWith(testContext(t), counterSpec(t, rest), forNew); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -300,7 +300,7 @@ func testEveryNodeBeginsInTheAppliedVersion(t *testing.T) {
 	leader, s := c.Leader(0, 0), impatientWalk()
 	change := func() uint64 {
 		s.Transitions = append(s.Transitions, &typesv1.Transition{From: "left", Action: fmt.Sprint("a", len(s.Transitions)), To: "right"})
-		resp, err := c.Server(leader).Node().ApplySpecification(testContext(t), "default", s)
+		resp, err := c.Server(leader).Node().ApplySpecification(testContext(t), "default", s, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -41,7 +41,7 @@ func (tr *trial) apply(r *rulebook) {
 	}
 	s := r.specification(tr.spec, typesv1.FirstModel_FIRST_MODEL_SPECIFICATION)
 	s.HistoryLimit = uint32(1000 + slices.Index(tr.versions, r)) // no two versions are the same by chance
-	_, err := tr.m.ApplySpecification(tr.Context(), s)
+	_, err := tr.m.ApplyWith(tr.Context(), s, forNew)
 	tr.must(err)
 }
 

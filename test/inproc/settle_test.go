@@ -224,7 +224,7 @@ func TestFindingsWaitThroughTheRetirementOfTheirVersion(t *testing.T) {
 				d.Fatal(err)
 			}
 		}
-		if got, err := d.cl.MigrateInstances(testContext(d), "parcel"); err != nil || got.Moved != 2 {
+		if got, err := d.cl.MigrateInstances(testContext(d), "parcel"); err != nil || got.Current != 2 {
 			d.Fatalf("the migration gives %+v: %v", got, err)
 		}
 		time.Sleep(2 * time.Minute)

@@ -57,7 +57,7 @@ func (d rentalDesk) must(_ any, err error) {
 func (d rentalDesk) specify(text string) {
 	s, err := spec.Parse("rental.yaml", []byte(text))
 	d.must(s, err)
-	apply(d.t, d.Client, s.Proto())
+	d.must(d.ApplyWith(d.t.Context(), s.Proto(), forNew))
 }
 
 func (d rentalDesk) collect(id string, opts ...client.StepOption) {

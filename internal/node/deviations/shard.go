@@ -393,8 +393,8 @@ func (r reader) countInstances(catalog *catalog.Catalog, states []fsm.StateCount
 		s.Spec.Version = cmp.Or(s.Heir, s.Spec.Version)
 		own, known := catalog.Spec(s.Spec.Namespace, s.Spec.Name, s.Spec.Version)
 		if newest, _ := catalog.Spec(s.Spec.Namespace, s.Spec.Name, 0); known && newest.Key != own.Key && misses[s.Spec] == nil {
-			missed, stranded := triage.Misses(own.Definition, newest.Definition), rollout.Stranded(own.Definition, newest.Definition)
-			misses[s.Spec] = func(state string) bool { return missed(state) && !stranded(state) }
+			missed, settles := triage.Misses(own.Definition, newest.Definition), rollout.Settles(own.Definition, newest.Definition)
+			misses[s.Spec] = func(state string) bool { return missed(state) && !settles(state) }
 			exposed[s.Spec] = rollout.Exposed(own.Definition, newest.Definition)
 		}
 		if exposed[s.Spec] != nil && exposed[s.Spec](s.State) {

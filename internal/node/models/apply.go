@@ -115,7 +115,11 @@ func (a *application) choose() (*typesv1.Specification, error) {
 		return file, nil
 	}
 	plan := rollout.Plan{From: newest.Definition, To: file, Number: newest.Key.Version}
-	if a.isOutdated(newest.Definition) { // its code runs again, so it is the old side of a rollout
+	if a.isOutdated(newest.Definition) {
+		if !a.versions.endedByItself() {
+			return newest.Definition, nil
+		}
+		// The cluster has taken the old code for gone, but it runs.
 		plan = rollout.Plan{From: file, To: newest.Definition, Number: a.versions.firstWith(file)}
 	}
 	if a.options.GetWithoutRollout() || !rollout.Needed(plan.From, plan.To) {
@@ -173,7 +177,7 @@ func (a *application) bridge(plan rollout.Plan, finishAfter *durationpb.Duration
 		a.noBridge = err
 		return plan.To
 	case finishAfter != nil && a.level < feature.SelfEndingRollout:
-		a.note("a rollout ends by itself only once all nodes are upgraded")
+		a.note("this rollout cannot end by itself, since the upgrade of the cluster is not finished")
 	default:
 		both.Rollout.FinishAfter = finishAfter
 	}

@@ -215,21 +215,25 @@ func (n *Service) pass(ctx context.Context, m *move, sum *spexv1.InstanceMove) (
 	}
 }
 
-// Sweep moves the instances that ended rollouts have left behind and that can move by now, as when they have left a removed state. It
-// returns how many it has to leave although their state suits. Given that number, the next call reads no instance unless it has changed.
-func (n *Service) Sweep(ctx context.Context, key machine.SpecKey, stuck uint64) uint64 {
+// Sweep moves the instances that ended rollouts have left behind and that can move by now, as when they have left a removed state. stuck
+// is how many it has to leave although their state suits. Given that number, the next call reads no instance unless it has changed. more
+// is false if all that are left have finished.
+func (n *Service) Sweep(ctx context.Context, key machine.SpecKey, wasStuck uint64) (stuck uint64, more bool) {
 	versions := history(n.Catalog.Versions(key.Namespace, key.Name))
 	newest := versions.newest()
-	m := n.planMove(ctx, slices.DeleteFunc(versions, func(v catalog.SpecView) bool {
-		return v.Key != newest.Key && v.Definition.GetRollout() == nil
-	}), newest.Definition, false)
-	left := m.left(m.counts)
-	if left == 0 || left == stuck {
-		return left
+	if newest.Definition == nil || newest.Definition.GetRollout() != nil {
+		return 0, true
 	}
-	sum := &spexv1.InstanceMove{}
-	if !n.pass(ctx, m, sum) {
-		return 0
+	versions = slices.DeleteFunc(versions, func(v catalog.SpecView) bool { return v.Key != newest.Key && v.Definition.GetRollout() == nil })
+	m := n.planMove(ctx, versions, newest.Definition, false)
+	more = m.uncounted
+	for _, v := range versions[1:] {
+		table := lookup.New(v.Definition)
+		more = more || slices.ContainsFunc(m.counts, func(c *spexv1.StateCount) bool { return c.SpecVersion == v.Key.Version && !table.Final(c.State) })
 	}
-	return left - min(left, sum.Moved)
+	left, sum := m.left(m.counts), &spexv1.InstanceMove{}
+	if left != 0 && left != wasStuck && !n.pass(ctx, m, sum) {
+		return 0, true
+	}
+	return left - min(left, sum.Moved), more
 }

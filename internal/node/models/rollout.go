@@ -39,6 +39,15 @@ func (h history) firstWith(s *typesv1.Specification) (first uint64) {
 	return first
 }
 
+// endedByItself reports whether the newest version came by a rollout that nobody has ended before its time.
+func (h history) endedByItself() bool {
+	if len(h) < 2 {
+		return false
+	}
+	after := h[1].Definition.GetRollout().GetFinishAfter()
+	return after != nil && h[0].AppliedAt.Sub(h[1].AppliedAt) >= after.AsDuration()
+}
+
 // openPlan returns what the open rollout is made of.
 func (h history) openPlan() (plan rollout.Plan, err error) {
 	plan.Number = h[0].Definition.Rollout.FromVersion
@@ -49,9 +58,6 @@ func (h history) openPlan() (plan rollout.Plan, err error) {
 		}
 		var from, to *typesv1.Specification
 		from, to, err = rollout.Ends(v.Definition)
-		if !proto.Equal(from, plan.From) && !proto.Equal(to, plan.From) { // an earlier rollout, whose end was applied again later
-			break
-		}
 		plan.Between = append(plan.Between, from, to)
 	}
 	return plan, err

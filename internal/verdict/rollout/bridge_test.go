@@ -185,3 +185,42 @@ func TestExposed(t *testing.T) {
 		}
 	}
 }
+
+func TestNeeded(t *testing.T) {
+	const notes = "transitions: [[new, pay, paid], [paid, ship, sent], {action: note, in: [paid]}]\n"
+	for next, want := range map[string]bool{
+		packs:                            true,
+		signs:                            false,
+		notes:                            false,
+		signs + "transition_timeout: 1h": true,
+		ships + "transition_timeout: 1h": false,
+		"transitions: [[new, pay, paid], [new, pay, review], [paid, ship, sent]]":   true,
+		ships + "rules: [{name: r, action: ship, require: count.pay == 1}]":         false,
+		notes + "rules: [{name: r, action: note, require: count.note == 0}]":        false,
+		notes + "rules: [{name: r, action: ship, require: count.note == 1}]":        true,
+		notes + "rules: [{name: r, action: pay, expect: [note], within: 1h}]":       true,
+		notes + "rules: [{name: r, action: pay, expect: [note, ship], within: 1h}]": false,
+	} {
+		if got := Needed(compiled(t, ships), compiled(t, next)); got != want {
+			t.Errorf("got %v for\n%s", got, next)
+		}
+	}
+}
+
+func TestANewRuleIsCheckedIfTheOldCodeReportsItsInputs(t *testing.T) {
+	for require, suspended := range map[string]int{"data.n > 0": 0, "count.pay == 1": 0, "data.m > 0": 1, "meta.m > 0": 1, "count.pack == 1": 1} {
+		next := packs + "data: {n: number, m: number}\nrules: [{name: r, action: ship, require: " + require + "}]"
+		bridge, err := Plan{From: compiled(t, ships+"data: {n: number}"), To: compiled(t, next), Number: 1, ChecksNewRules: true}.Bridge()
+		if got := bridge.GetRollout().GetSuspended(); err != nil || len(got) != suspended {
+			t.Errorf("%s: %v is suspended: %v", require, got, err)
+		}
+	}
+}
+
+func TestAJoinedStateIsNoSignOfOldCode(t *testing.T) {
+	next := compiled(t, "transitions: [[new, pay, review], [review, approve, paid], [paid, ship, sent]]")
+	bridge, err := Bridge(compiled(t, ships), next, 1)
+	if want := []spec.Transition{{From: "new", Action: "pay", To: "paid"}}; err != nil || !slices.Equal(OldWay(bridge, next), want) {
+		t.Error(OldWay(bridge, next), err)
+	}
+}

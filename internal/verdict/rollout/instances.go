@@ -138,17 +138,17 @@ func OldWay(bridge, to *typesv1.Specification) (old []spec.Transition) {
 	return old
 }
 
-// Stranded returns a function that reports whether the instances of own in a state keep that version for good reason: own is a rollout
-// version, and either newest would time out the instances that have finished there, or it lacks the state and has no other rules.
-func Stranded(own, newest *typesv1.Specification) func(state string) bool {
+// Settles returns a function that reports whether nobody need migrate the instances of own in a state to newest, since own is a rollout
+// version. Either they have finished under its old version, or they lack no rule and move by themselves once newest has their state.
+func Settles(own, newest *typesv1.Specification) func(state string) bool {
 	from, _, err := Ends(own)
 	if own.GetRollout() == nil || err != nil {
 		return func(string) bool { return false }
 	}
-	old, next := newIndexedVersion(from), newIndexedVersion(newest)
-	both := newIndexedVersion(own)
+	old, both, next := newIndexedVersion(from), newIndexedVersion(own), newIndexedVersion(newest)
 	sameRules := !slices.ContainsFunc(newest.GetRules(), func(r *typesv1.Rule) bool { return !both.hasRule(r) })
 	return func(state string) bool {
-		return sameRules && !next.table.HasState(state) || timesOutFinished(old, next, state)
+		lacksTimeout := next.table.HasState(state) && next.timeoutIn(state).stricter(both.timeoutIn(state))
+		return sameRules && !lacksTimeout || timesOutFinished(old, next, state)
 	}
 }
