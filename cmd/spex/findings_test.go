@@ -47,7 +47,7 @@ func ruleSession(s session) {
 	s.says("instance init tab u --meta credit=100", 0)
 	s.says("deviations -o json", 0, "[]")
 	s.says("instance transition u book --data amount", 2, `--data "amount": write key=value`)
-	s.says("instance transition u book --data amount=60,00", 0, "ok, with 1 unchecked rule", "Write a number like")
+	s.says("instance transition u book --data amount=60,00", 0, "u unchecked", "Write a number like")
 	s.says("deviations --fail-on-deviation", 0, `"covered" could not be checked`, `"60,00"`, `"settled-soon" has not run yet`,
 		"No deviations in 2 steps of 1 instance")
 	s.says("deviations --fail-on-unchecked", 1, "1 rule never ran; 1 rule not fully checked")

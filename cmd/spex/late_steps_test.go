@@ -73,8 +73,8 @@ func TestCommandsShowLateSteps(t *testing.T) {
 
 	report("close", "pay", 10*time.Second)
 	report("close", "ship", 9900*time.Millisecond)
-	s.says("instance get close", 0, "ok, but unchecked", "order unknown, possible deviation: unpaid --[ship]-> ")
-	s.says("instance list --where order_unknown", 0, "close", "ok, but unchecked order unknown", "!correct")
+	s.says("instance get close", 0, "conformance unchecked", "order unknown, possible deviation: unpaid --[ship]-> ")
+	s.says("instance list --where order_unknown", 0, "close", "unchecked order unknown", "!correct")
 
 	report("fixed", "pay", 20*time.Second, client.WithExpectedSeq(2))
 	if r := report("fixed", "pay", 10*time.Second); r.GetEffect() != client.EffectOutOfOrder || !strings.Contains(r.GetExplanation(), "not checked") {

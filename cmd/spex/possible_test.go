@@ -93,10 +93,10 @@ func TestCommandsShowPossibleDeviations(t *testing.T) {
 	d.says("deviations instances --csv "+id, 2, "use -o json")
 	d.says("spec amend plan.yaml --accept "+id, 1, "only a possible deviation")
 
-	d.says("instance list --prefix renewed", 0, "ok, but unchecked order unknown, possible deviation: "+renew)
+	d.says("instance list --prefix renewed", 0, "unchecked order unknown, possible deviation: "+renew)
 	const forbidden = `Action "bill" from state "closed" to "closed" is not allowed: ` +
 		`in that state specification "plan" allows no further step.`
-	atStep := "bill active ok, but unchecked possible deviation: " + bill + " " + forbidden + " " + p.GetWhy() + " " + p.GetRemedy()
+	atStep := "bill active unchecked possible deviation: " + bill + " " + forbidden + " " + p.GetWhy() + " " + p.GetRemedy()
 	d.says("instance get billed-1", 0, atStep, "close closed ok")
 	d.says("watch --from oldest --kind possible_deviation --limit 3", 0, forbidden)
 	d.says("instance get billed-1 -o json", 0, `"not_checked": [ { "kind": "possible_deviation"`, `"possible_deviations": [ { "id": "`+id)

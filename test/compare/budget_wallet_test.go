@@ -104,6 +104,9 @@ func (s walletServer) turn(seed uint64) (baseline, measured figures) {
 		Stored: in.GetSeq(), Findings: s.findings() - earlier,
 		Conformance: in.GetConformance(), LacksStep: in.GetLacksStep(), OrderUnknown: in.GetOrderUnknown(),
 	}
+	if outcome.OrderUnknown && outcome.Conformance == client.ConformanceUnchecked { // Check says whether the order may be unknown
+		outcome.Conformance = client.ConformanceOK
+	}
 	if err := s.load.Check(script, outcome); err != nil {
 		s.b.Errorf("seed %d: %v", seed, err)
 	}

@@ -259,13 +259,13 @@ func (s *outboxScene) steps(id string) []*spexv1.Step {
 	return steps[1:]
 }
 
-// story returns the actions of an instance, with "!" after each that is not ok.
+// story returns the actions of an instance, with "!" after each that deviates.
 func (s *outboxScene) story(id string) string {
 	s.Helper()
 	var words []string
 	for _, step := range s.steps(id) {
 		word := step.GetAction()
-		if step.GetConformance() != client.ConformanceOK {
+		if c := step.GetConformance(); c != client.ConformanceOK && c != client.ConformanceUnchecked {
 			word += "!"
 		}
 		words = append(words, word)

@@ -126,7 +126,7 @@ func (j *shellJob) output() string {
 	return string(text)
 }
 
-// histories returns the states of each instance, and the instances with a step that was not fine.
+// histories returns the states of each instance, and the instances with a step that deviates.
 func (d *database) histories() (states map[string][]string, flagged map[string]bool) {
 	d.Helper()
 	c, ctx := d.spex.dial(), context.Background()
@@ -135,7 +135,7 @@ func (d *database) histories() (states map[string][]string, flagged map[string]b
 		if err != nil {
 			d.Fatal(err)
 		}
-		if in.Conformance != client.ConformanceOK {
+		if in.Conformance != client.ConformanceOK && in.Conformance != client.ConformanceUnchecked {
 			flagged[in.Id] = true
 		}
 		for step, err := range c.History(ctx, in.Id) {

@@ -26,7 +26,7 @@ const (
 
 func (s subscription) isClose() bool { return s.charge == nil || s.lead().Abs() <= closeSteps }
 
-func (s subscription) isAccused() bool { return s.GetConformance() != client.ConformanceOK }
+func (s subscription) isAccused() bool { return s.GetConformance() == client.ConformanceForbidden }
 
 func (s subscription) isNamed(transition string) bool {
 	return slices.ContainsFunc(s.GetPossibleDeviations(), func(p *typesv1.PossibleDeviation) bool { return strings.Contains(p.GetTitle(), transition) })

@@ -195,7 +195,7 @@ func testAStepWaitsForTheOtherStreamsOfItsMapping(t *testing.T) {
 	}
 	reach(timestamppb.Now())
 
-	verdicts := map[string]string{"new": client.ConformanceOK, "crowded": client.ConformanceOK, "faulty": client.ConformanceForbidden}
+	verdicts := map[string]string{"new": client.ConformanceOK, "crowded": client.ConformanceUnchecked, "faulty": client.ConformanceForbidden}
 	for id, want := range verdicts {
 		in := instance(id)
 		if in.GetConformance() != want || (len(in.GetNotChecked().GetReasons()) > 0) != (id == "crowded") {

@@ -111,7 +111,7 @@ func (w *twins) checkRun(steps []*client.Step, about string) {
 }
 
 func (w *twins) compare(before, after []*client.Step, about string) {
-	allowed := func(s *client.Step) bool { return s.GetConformance() == "ok" || s.GetConformance() == "new" }
+	allowed := func(s *client.Step) bool { return !accuses(s.GetConformance()) || s.GetConformance() == "new" }
 	forbidden := func(s *client.Step) bool { return s.GetConformance() == "forbidden" }
 	behind := false
 	for i, a := range after {

@@ -108,11 +108,12 @@ func (l *ledger) checkMetrics(url string) {
 	if _, excused := l.excused(); err != nil || withdrawn > excused {
 		l.failf("%s: the metric has %d withdrawn steps (%v), and the histories have %d excused ones", l.spec, withdrawn, err, excused)
 	}
-	totals["forbidden"], totals["ok"] = totals["forbidden"]+withdrawn, totals["ok"]-withdrawn
+	totals["forbidden"], totals["ok"] = totals["forbidden"]+withdrawn, totals["ok"]+totals["unchecked"]-withdrawn
 	series := map[string]string{"held": "spex_steps_held_total{", "lost": "spex_steps_lost_total{"}
 	for _, c := range fromBestToWorst {
 		series[c] = fmt.Sprintf("spex_steps_total{conformance=%q,", c)
 	}
+	delete(series, "unchecked") // the metric counts these steps as ok
 	for kind, name := range series {
 		if got := metric(name); got != fmt.Sprint(totals[kind]) {
 			l.failf("%s: %s...} is %q, want %d", l.spec, name, got, totals[kind])

@@ -123,7 +123,7 @@ func (l *ledger) read() {
 
 func stepMove(s *client.Step) move { return move{s.GetFromState(), s.GetAction(), s.GetState()} }
 
-var fromBestToWorst = []string{"ok", "new", "unclear", "forbidden"}
+var fromBestToWorst = []string{"ok", "unchecked", "new", "unclear", "forbidden"}
 
 func worseOf(a, b string) string {
 	if slices.Index(fromBestToWorst, a) > slices.Index(fromBestToWorst, b) {
@@ -191,14 +191,24 @@ func isExcuse(f *typesv1.Finding) bool {
 	return f.GetReason() == typesv1.UncheckedReason_UNCHECKED_REASON_MISSING_STEP
 }
 
+// accuses reports whether a conformance holds anything against a step.
+func accuses(c string) bool { return c != "ok" && c != "unchecked" }
+
 // contradiction names a field that disagrees with the conformance of a response, under the default policy.
 func contradiction(r *client.StepResponse) string {
 	c, j := r.GetConformance(), r.GetJudgement()
+	// These specifications have no rules, and their steps no times. So a step is unchecked only if a missing one excuses it.
+	if !accuses(c) {
+		if (c == "unchecked") != slices.ContainsFunc(r.GetFindings(), isExcuse) {
+			return "findings"
+		}
+		c = "ok"
+	}
 	proves := r.GetRunViolation() != nil && r.GetRunViolation().GetFoundSeq() == r.GetSeq()
 	switch {
 	case (r.GetHeld() != nil) != (c == "pending"):
 		return "held"
-	case (r.GetExplanation() == "") != (c == "ok" && !slices.ContainsFunc(r.GetFindings(), isExcuse)):
+	case (r.GetExplanation() == "") != (r.GetConformance() == "ok"):
 		return "explanation"
 	case (r.GetVerdict() == verdictOK) != (c == "ok"), (r.GetVerdict() == verdictPending) != (c == "pending"):
 		return "verdict"
@@ -222,8 +232,14 @@ func contradiction(r *client.StepResponse) string {
 	return ""
 }
 
+// checkInstance checks that an instance is as bad as its worst step, and at best unchecked if it lacks or has lost a step.
 func (l *ledger) checkInstance(in *client.Instance) {
-	if id := in.GetId(); in.GetConformance() != l.worst(id) || int(in.GetLost()) != len(l.lost[id]) {
+	id := in.GetId()
+	want := l.worst(id)
+	if in.GetLacksStep() || len(l.lost[id]) > 0 {
+		want = worseOf(want, "unchecked")
+	}
+	if in.GetConformance() != want || int(in.GetLost()) != len(l.lost[id]) {
 		l.failf("%s: the instance differs from its history, which is %s and lost %q\n%v", id, l.worst(id), l.lost[id], in)
 	}
 }
@@ -315,12 +331,12 @@ func (l *ledger) listedAs(m move) move {
 	return m
 }
 
-// deviations sums up the steps of the histories that are not ok, from a time on.
+// deviations sums up the steps of the histories that deviate, from a time on.
 func (l *ledger) deviations(since time.Time) map[deviationKey]deviationSum {
 	sums := map[deviationKey]deviationSum{}
 	for id, steps := range l.histories {
 		for _, s := range steps {
-			if s.GetConformance() == "ok" || s.GetTime().AsTime().Before(since) {
+			if !accuses(s.GetConformance()) || s.GetTime().AsTime().Before(since) {
 				continue
 			}
 			under, own := s, uint64(1)

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/verdict/conformance"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -93,17 +93,17 @@ func (s stepJSON) possibleNotes() (notes []string) {
 }
 
 // stepsCell shows the conformance of some steps. A step with a possible deviation does not look like one that has passed.
-func stepsCell(conformance string, steps ...stepJSON) cli.Cell {
+func stepsCell(c string, steps ...stepJSON) cli.Cell {
 	if slices.ContainsFunc(steps, func(s stepJSON) bool { return len(s.PossibleDeviations) > 0 }) {
-		return uncheckedCell(conformance)
+		return uncheckedCell(c)
 	}
-	return view.ConformanceCell(conformance)
+	return view.ConformanceCell(c)
 }
 
 // uncheckedCell shows the conformance of something that is not fully checked.
-func uncheckedCell(conformance string) cli.Cell {
-	cell := view.ConformanceCell(conformance)
-	if conformance == client.ConformanceUnchecked || conformance == client.ConformanceForbidden {
+func uncheckedCell(c string) cli.Cell {
+	cell := view.ConformanceCell(conformance.Shown(c, true))
+	if cell.Text == conformance.Unchecked || cell.Text == conformance.Forbidden {
 		return cell
 	}
 	return cli.Cell{Text: cell.Text + ", but unchecked", Style: cli.Warn}

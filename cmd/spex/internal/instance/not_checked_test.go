@@ -57,7 +57,7 @@ func TestEachReasonShowsThatAnInstanceIsNotChecked(t *testing.T) {
 	for _, c := range table.Cases {
 		want := c.Reason
 		i := with(&spexv1.Instance{NotChecked: &spexv1.NotChecked{Reasons: []*spexv1.Doubt{{Kind: want.Kind, Label: want.Label, Text: want.Text}}}})
-		if cell, note := i.conformanceCell().Text, instanceNote(i).Text; cell != "ok, but unchecked" || note != want.Label {
+		if cell, note := i.conformanceCell().Text, instanceNote(i).Text; cell != "unchecked" || note != want.Label {
 			t.Errorf("%s: the list has %q and %q", want.Kind, cell, note)
 		}
 		if text := drawn(InstanceHistoryJSON{InstanceJSON: i}); !strings.Contains(text, want.Text) || !slices.Equal(i.NotChecked, []doubtJSON{want}) {
@@ -72,7 +72,7 @@ func TestATransactionShowsItsPossibleDeviation(t *testing.T) {
 		{Seq: 3, Conformance: "ok", Fold: &spexv1.Fold{Seqs: []uint64{2, 3}, Conformance: "ok", InOrder: true}},
 	})
 	text := drawn(InstanceHistoryJSON{History: history})
-	for _, want := range []string{"2-3", "ok, but unchecked", `possible deviation: rule \x1b[31m`, "Too close.", "Send versions."} {
+	for _, want := range []string{"2-3", "unchecked", `possible deviation: rule \x1b[31m`, "Too close.", "Send versions."} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in\n%s", want, text)
 		}

@@ -28,7 +28,7 @@ func newInstanceGetCommand(a *cli.App) *cobra.Command {
 what rules found, and the timeouts between them. Held and lost steps follow. The
 conformance of the instance is the worst one of its steps. If it is overdue, was late,
 broke a rule or lost a step, that follows: "ok, but overdue". If it is not fully
-checked, it is "ok, but unchecked", and each reason follows. A possible deviation also
+checked, it is "unchecked", and each reason follows. A possible deviation also
 stands at its step, with what would decide it.
 
 The steps are in the order in which they happened. SEQ counts their arrivals. A note
