@@ -54,12 +54,12 @@ func TestDrillAgents(t *testing.T) {
 	}
 	r = s.startSpex(append(args, "--faults", "pause,isolate", "--count", "2", "--hold", "200ms")...).wait()
 	report = decode[drillReport](t, r.stdout)
-	if r.code != 3 || !report.OK || report.Incomplete == nil || !strings.Contains(*report.Incomplete, "1 of 2 faults could not be made") {
+	if r.code != 3 || report.OK || len(report.Violations) > 0 || report.Incomplete == nil || !strings.Contains(*report.Incomplete, "1 of 2 faults could not be made") {
 		t.Errorf("half a drill: exit status %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
 	// Nothing causes a fault, because the standard input has ended.
 	r = s.startSpex("drill", "--ask", "--groups", "2", "--settle", "100ms", "-o", "json").wait()
-	if report := decode[drillReport](t, r.stdout); r.code != 3 || !report.OK || !strings.Contains(r.stderr, "standard input has ended") {
+	if report := decode[drillReport](t, r.stdout); r.code != 3 || report.OK || len(report.Violations) > 0 || !strings.Contains(r.stderr, "standard input has ended") {
 		t.Errorf("a drill without faults: exit status %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
 	// An agent that stops also stops its node.
