@@ -104,7 +104,7 @@ func TestBenchOverEveryProtocol(t *testing.T) {
 			if b.Errors > 0 || b.Transitions <= 8 || b.Transitions != stored || b.Instances != len(list.GetInstances()) {
 				t.Errorf("%s: %d steps of %d instances are stored, result %+v", flags, stored, len(list.GetInstances()), b)
 			}
-			sh.mustRun(t, cli.ExitOK, "deviations", "--fail-on-deviation")
+			sh.mustRun(t, cli.ExitOK, "deviations", "--fail-on-deviation", "--fail-on-unchecked=false") // some models learn
 		}
 	}
 }

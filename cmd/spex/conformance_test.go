@@ -105,11 +105,11 @@ func acceptanceSession(s session) {
 }
 
 func learningSession(s session) {
-	s.apply("pupil", "")
+	s.apply("pupil", "model: learned")
 	s.write("log.csv", "case,activity,state\np1,reply,filed\n")
-	s.says("replay log.csv --spec pupil --state state --fail-on-deviation", 1, "ok 0", "forbidden 1", "!timeout")
-	s.says("replay log.csv --spec pupil --state state -o json", 0, `"events": 1, "ok": 1`, `"forbidden": 1`)
-	s.apply("muddled", "")
+	s.says("replay log.csv --spec pupil --state state", 1, "ok 0", "forbidden 1", "!timeout")
+	s.says("replay log.csv --spec pupil --state state -o json", 1, `"events": 1, "ok": 1`, `"forbidden": 1`)
+	s.apply("muddled", "model: learned")
 	s.says("instance init muddled m1", 0)
 	s.says("instance transition m1 refuse granted", 0)
 	s.says("model seal muddled", 0, "warning: muddled: ", `"granted"`)
@@ -117,14 +117,14 @@ func learningSession(s session) {
 }
 
 func logTimesSession(s session) {
-	const replay = "replay log.csv --actions-only --fail-on-deviation --spec "
+	const replay = "replay log.csv --actions-only --spec "
 	s.apply("timed", "model: specification\ntransition_timeout: 2d")
 	s.write("log.csv", "case,activity,time\nl1,__initialisation__,2015-03-01\nl1,grant,2015-03-03\nl2,__initialisation__,2015-03-01\nl2,grant,2015-03-04\n")
 	s.says(replay+"timed", 1, "timeouts 1", `timeout: "l2" stayed`)
 	s.apply("patient", "model: specification\ntransition_timeout: 2d\non_error: {transition_timeout: accept}")
 	s.says(replay+"patient --prefix again-", 0, "timeouts 1")
 	s.write("log.csv", "case,activity\nl3,__initialisation__\nl3,grant\n")
-	s.says(replay+"timed", 0, "deadlines were not checked for 1 step")
+	s.says(replay+"timed", 1, "not everything was checked: 1 step without a time", "--timestamp has to name")
 	s.write("log.csv", "case,activity,time\nl4,grant,2015-03-01\nl4,ask,2016-03-01\n")
 	s.says(replay+"timed", 1, "timeouts 0", "forbidden 1") // the case waited in a terminal state
 	s.says("model deviation timed 'granted --[ask]-> asked'", 0, "since 2016-03-01", "l4 3 2016-03-01")

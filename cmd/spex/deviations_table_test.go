@@ -244,12 +244,12 @@ var surfaces = map[string]func(d *depot, row *spexv1.DeviationInfo) (text, want 
 	"ingest": func(d *depot, row *spexv1.DeviationInfo) (string, string) {
 		d.sh.stdin = `{"id": "ingested"}`
 		mapping := d.file("mapping.yaml", "name: depot\nsource: {jsonl: {file: \"-\"}}\nsteps:\n  - {spec: parcel, id: e.id, state: '\"new\"', begins: \"true\"}\n")
-		d.spex("ingest", mapping) // after that, the record is not new, and earlier deviations count
-		return d.fails("ingest", mapping, "--fail-on-deviation"), row.GetId() + "  " + row.GetState()
+		d.spex("ingest", mapping, "--fail-on-deviation=false") // after that, the record is not new, and earlier deviations count
+		return d.fails("ingest", mapping), row.GetId() + "  " + row.GetState()
 	},
 	"replay": func(d *depot, row *spexv1.DeviationInfo) (string, string) {
 		log := d.file("log.csv", "case,action,state,kilos\nreplayed,weigh,new,1\n")
-		return d.spex("replay", log, "--spec", "parcel"), row.GetId() + "  " + row.GetState()
+		return d.spex("replay", log, "--spec", "parcel", "--fail-on-deviation=false"), row.GetId() + "  " + row.GetState()
 	},
 	"instance list": func(d *depot, row *spexv1.DeviationInfo) (string, string) {
 		return d.spex("instance", "list", "--where", row.GetWhere()), row.GetLastInstance()
@@ -371,7 +371,7 @@ func TestEveryDeviationOnEverySurfaceThroughEveryEvent(t *testing.T) {
 
 			happen(d)
 			wantAll(t, "after the event", rowsOf(t, d.cl), triage.Fixed, 1)
-			d.spex("deviations", "--fail-on-deviation")
+			d.spex("deviations", "--fail-on-deviation", "--fail-on-unchecked=false") // a cause is missing
 
 			round := "-2"
 			if name == "the version is retired" {

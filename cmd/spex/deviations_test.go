@@ -65,7 +65,7 @@ func TestFailOnDeviationBeyondTheAnswer(t *testing.T) {
 		deviations = append(deviations, d)
 	}
 	sh := newShell(withFault(t, s, listing(deviations, nil)))
-	if code := sh.run(t, "deviations", "--limit", "1", "--fail-on-deviation"); code != 0 {
+	if code := sh.run(t, "deviations", "--limit", "1", "--fail-on-deviation", "--fail-on-unchecked=false"); code != 0 {
 		t.Errorf("%d rejected deviations: exit %d: %s", api.MaxDeviations, code, sh.stderr.String())
 	}
 	sh = newShell(withFault(t, s, listing(append(deviations, rejected), nil)))
@@ -104,7 +104,7 @@ func TestWhatFailsABuild(t *testing.T) {
 			deviations = append(deviations, tc.deviation)
 		}
 		sh := newShell(withFault(t, s, listing(deviations, tc.overflow)))
-		code := sh.run(t, fields("deviations --fail-on-deviation "+tc.flags)...)
+		code := sh.run(t, fields("deviations --fail-on-deviation --fail-on-unchecked=false "+tc.flags)...)
 		if said := sh.stdout.String() + sh.stderr.String(); code != tc.code || !strings.Contains(said, tc.says) {
 			t.Errorf("%s: exit %d:\n%s", name, code, said)
 		}

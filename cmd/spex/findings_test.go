@@ -48,7 +48,7 @@ func ruleSession(s session) {
 	s.says("deviations -o json", 0, "[]")
 	s.says("instance transition u book --data amount", 2, `--data "amount": write key=value`)
 	s.says("instance transition u book --data amount=60,00", 0, "u unchecked", "Write a number like")
-	s.says("deviations --fail-on-deviation", 0, `"covered" could not be checked`, `"60,00"`, `"settled-soon" has not run yet`,
+	s.says("deviations --fail-on-deviation", 1, `"covered" could not be checked`, `"60,00"`, `"settled-soon" has not run yet`,
 		"No deviations in 2 steps of 1 instance")
 	s.says("deviations --fail-on-unchecked", 1, "1 rule never ran; 1 rule not fully checked")
 	s.says("deviations -o json", 0, `"reason": "RULE_UNCHECKED"`, `"last_instance": "u"`)
@@ -66,7 +66,7 @@ func ruleSession(s session) {
 	s.says("watch --from oldest --kind rule_broken --limit 1 -o json", 0, `"data":{"amount":"60"}`, `"rule":"covered"`, `"deviation_id":"7661f72f60"`)
 	s.says("deviations --fail-on-deviation --since 2026-02-04", 1, "no step came in this time", "!is broken")
 	s.says("deviations mark known 7661f72f60 --owner desk --note 'ticket 7' --until 2027-01-01", 0, "is known")
-	s.says("deviations --fail-on-deviation", 0, "known 3 tab", "for desk: ticket 7", "No open deviations (1 known)")
+	s.says("deviations --fail-on-deviation --fail-on-unchecked=false", 0, "known 3 tab", "for desk: ticket 7", "No open deviations (1 known)")
 	s.says("deviations mark fixed 0000000000 7661f72f60", 3, "has no deviation 0000000000")
 	s.says("deviations mark open 7661f72f60", 0)
 	s.says("deviations --fail-on-deviation", 1)
@@ -83,7 +83,7 @@ func ruleSession(s session) {
 }
 
 func replayRulesSession(s session) {
-	const replay = "replay log.csv --spec tab --actions-only --fail-on-deviation "
+	const replay = "replay log.csv --spec tab --actions-only "
 	s.write("log.csv", `case,activity,time,net,credit
 exact,book,2015-03-01,0.10,0.3
 exact,book,2015-03-02,0.20,
@@ -103,8 +103,8 @@ open,book,2015-03-02,6,5
 	s.says("instance get never", 0, "overdue settled-soon", `"settle" did not come within`)
 	s.says(replay+"--data amount=net --until 2015-03-05 -o json", 1, `"overdue": 3`)
 	s.says(replay+"--data amount=credit", 3, "{amount=0.3} in the log, and {amount=0.10}")
-	s.says(replay+"--prefix a", 1, "covered 0 0 4", "--data amount=COLUMN", "which is marked as fixed") // the log is from before the fix
-	s.says(replay+"--prefix b --live", 1, "settled-soon 0 1 0", `"blate" is overdue`)                   // the deadline of "never" counts from now
+	s.says(replay+"--prefix a --fail-on-unchecked=false", 1, "covered 0 0 4", "--data amount=COLUMN", "which is marked as fixed") // the log is from before the fix
+	s.says(replay+"--prefix b --live", 1, "settled-soon 0 1 0", `"blate" is overdue`)                                             // the deadline of "never" counts from now
 	s.says(replay+"--until soon", 2, "--until")
 	for name, settings := range map[string]string{"by-state": "model: specification\ntimeouts: {open: 36h}", "learned": "model: learned\ntransition_timeout: 2d"} {
 		s.write("tab.yaml", "name: "+name+strings.Replace(tabSpec[:strings.Index(tabSpec, "data:")], "model: specification", settings, 1))
@@ -122,11 +122,11 @@ func logEndSession(s session) {
 	}
 	first, rest := "<log><trace>"+event("book", "01"), "</trace><trace>"+event("settle", "09")+"</trace></log>"
 	s.write("log.xes", first+rest)
-	s.says("replay log.xes --spec tab --actions-only --fail-on-deviation", 1, "settled-soon 0 1 0")
+	s.says("replay log.xes --spec tab --actions-only", 1, "settled-soon 0 1 0")
 	s.says("deviations --fail-on-deviation", 1, `rule "settled-soon" is overdue`)
 	s.write("log.xes", first+event("settle", "02")+rest)
-	s.says("replay log.xes --spec tab --actions-only --fail-on-deviation", 0, "settled-soon 0 0 0")
-	s.says("deviations --fail-on-deviation", 0, "!settled-soon")
+	s.says("replay log.xes --spec tab --actions-only", 1, "settled-soon 0 0 0", "No deviations") // the log has no amounts
+	s.says("deviations --fail-on-deviation --fail-on-unchecked=false", 0, "!settled-soon")
 	s.says("watch --from oldest --kind rule_overdue,withdrawn --limit 2", 0, `rule "settled-soon" is overdue`, "2015-03-03", `takes back rule "settled-soon" is overdue`)
 }
 

@@ -85,6 +85,11 @@ type gateRun struct {
 	name, gate string
 }
 
+// otherHalfOff returns the flag that leaves only r.gate on.
+func (r gateRun) otherHalfOff() string {
+	return map[string]string{"--fail-on-deviation": "--fail-on-unchecked=false", "--fail-on-unchecked": "--fail-on-deviation=false"}[r.gate]
+}
+
 // serve starts a server with the specification, and returns its address.
 func (r gateRun) serve() string {
 	s := startServer(r.t)
@@ -104,7 +109,7 @@ func (f testsFunc) Run() int {
 var gateCallers = map[string]func(r gateRun) int{
 	"deviations": func(r gateRun) int {
 		r.playAt(r.t, r.serve())
-		return r.sh.run(r.t, "deviations", r.gate)
+		return r.sh.run(r.t, "deviations", r.gate, r.otherHalfOff())
 	},
 	"ingest": func(r gateRun) int {
 		r.serve()
@@ -121,7 +126,7 @@ steps:
   - {spec: scale, id: e.id, when: "!has(e.kilos)", state: '"ready"', begins: "true"}
   - {spec: scale, id: e.id, when: has(e.kilos), action: '"weigh"', data: {kilos: e.kilos}}
 `
-		return r.sh.run(r.t, "ingest", r.file("mapping.yaml", mapping), r.gate)
+		return r.sh.run(r.t, "ingest", r.file("mapping.yaml", mapping), r.gate, r.otherHalfOff())
 	},
 	"replay": func(r gateRun) int {
 		r.serve()
@@ -132,7 +137,7 @@ steps:
 		if len(r.steps) == 0 {
 			log = "case,state\na,ready\n"
 		}
-		return r.sh.run(r.t, "replay", r.file("log.csv", log), "--spec", "scale", r.gate)
+		return r.sh.run(r.t, "replay", r.file("log.csv", log), "--spec", "scale", r.gate, r.otherHalfOff())
 	},
 	"drill": func(r gateRun) int {
 		addr := r.serve()

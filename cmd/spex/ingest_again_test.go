@@ -19,7 +19,7 @@ func againSession(s session) {
 		}
 	}
 	s.bills("", everyBill, lines...)
-	s.says("ingest m.yaml", 0)
+	s.says("ingest m.yaml", 1)
 	counts := func() map[string]int {
 		s.says("deviations --state back,open,fixed -o json", 0, `!"state": "back"`)
 		byID := map[string]int{}
@@ -53,17 +53,17 @@ func erasedSession(s session, more string) {
 	s.bills(more, everyBill, lines...)
 	s.says("ingest m.yaml", 0)
 	s.says("instance erase a", 0)
-	s.says("ingest m.yaml", 0, "may be of erased instances", "!refused")
+	s.says("ingest m.yaml", 1, "may be of erased instances", "!refused")
 	lines = append([]string{"c charge 1 0"}, lines...)
 	s.bills(more, everyBill, lines...)
-	s.says("ingest m.yaml --read-again", 0, "may be of erased instances", "1 judged anew")
+	s.says("ingest m.yaml --read-again", 1, "may be of erased instances", "1 judged anew")
 	s.says("instance get a", 3)
 	s.says("deviations", 0, "may be of erased instances")
 
 	// A new record adopts the identifier. The old records stay away, and their absence breaks no rule.
 	s.sh.stdin += fmt.Sprintf(`{"bill":"a","did":"credit","sum":5,"at":%q,"v":9}`+"\n", serverEpoch.AddDate(50, 0, 0).Format("2006-01-02T15:04:05Z"))
 	for range 2 {
-		s.says("ingest m.yaml --read-again", 0, "No deviations", "possible deviation", "report its beginning")
+		s.says("ingest m.yaml --read-again", 1, "No deviations", "possible deviation", "1 instance adopted")
 		s.says("instance get a -o json", 0, `"seq": 2`, `"adopted": true`, "covered")
 	}
 }

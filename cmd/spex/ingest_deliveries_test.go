@@ -170,7 +170,7 @@ func serviceOf(e parcelEvent) int { return int(xxhash.Sum64String(e.Parcel+" "+e
 func (r deliveryRun) asSortedFile() {
 	r.writeLog("all.log", r.events)
 	r.writeMapping("{jsonl: {file: all.log}}")
-	r.says("ingest m.yaml", 0)
+	r.says("ingest m.yaml", 1)
 }
 
 // asWebhooks delays a third of the events by up to two hours, and delivers some a second time.
@@ -198,7 +198,7 @@ func (r deliveryRun) asWebhooks() {
 	}
 	r.writeLog("hooks.log", received)
 	r.writeMapping("{jsonl: {file: hooks.log}}")
-	r.says("ingest m.yaml", 0)
+	r.says("ingest m.yaml", 1)
 }
 
 func (r deliveryRun) asFiles() {
@@ -210,7 +210,7 @@ func (r deliveryRun) asFiles() {
 		r.writeLog(fmt.Sprintf("service-%d.log", service), events)
 	}
 	r.writeMapping("{jsonl: {file: service-*.log}}")
-	r.says("ingest m.yaml", 0)
+	r.says("ingest m.yaml", 1)
 }
 
 // asTopics has a backlog in a topic for each service, with two partitions.

@@ -46,15 +46,14 @@ func sealLine(id string, total int) string {
 
 func TestEachElementCountsOnce(t *testing.T) {
 	long.InGate(t)
-	const clean = "ingest m.yaml --fail-on-deviation --fail-on-unchecked"
 	five := putLine("a", 5)
 	killed := func(source, keys string, lines ...string) func(session) {
 		return func(s session) {
 			s.crates(source, keys, lines...)
 			s.killWithinList()
 			s.crates(source, keys, append(lines, sealLine("a", 5))...)
-			s.says(clean, 0, "(4 taken,")
-			s.says(clean, 0, "!taken")
+			s.says("ingest m.yaml", 0, "(4 taken,")
+			s.says("ingest m.yaml", 0, "!taken")
 		}
 	}
 	refused := func(keys string) func(session) {
@@ -62,9 +61,9 @@ func TestEachElementCountsOnce(t *testing.T) {
 			const most = mapping.MaxElements
 			s.crates("", keys, putLine("a", 1), putLine("a", most+50), sealLine("a", most+51), putLine("b", most), sealLine("b", most),
 				putLine("c", most+1), putLine("c", 1), sealLine("c", most+2), putLine("d", 1), `{"id":"d"}`, sealLine("d", 7))
-			s.says("ingest m.yaml", 0, "records 11 (3 bad)", "steps 257", "NOT CHECKED", "a list may have 250 elements", "No deviations")
-			s.says("deviations --fail-on-unchecked", 1)
-			s.says("ingest m.yaml --read-again", 0, "No deviations")
+			s.says("ingest m.yaml", 1, "records 11 (3 bad)", "steps 257", "NOT CHECKED", "a list may have 250 elements", "No deviations")
+			s.says("deviations --fail-on-deviation", 1)
+			s.says("ingest m.yaml --read-again", 1, "No deviations")
 		}
 	}
 	sh := presentSession(t).sh
@@ -77,20 +76,20 @@ func TestEachElementCountsOnce(t *testing.T) {
 			s.crates("", ", event_id: e.v", five)
 			s.killWithinList()
 			s.crates("", ", event_id: e.v", putLine("b", 1), five, sealLine("a", 5))
-			s.says(clean, 0, "4 taken, 1 began, 2 already read")
+			s.says("ingest m.yaml", 0, "4 taken, 1 began, 2 already read")
 		},
 		"growing list": func(s session) {
 			s.crates("", ", event_id: item.v", `{"id":"a","parts":[{"v":1,"n":1}]}`, `{"id":"a","parts":[{"v":1,"n":1},{"v":2,"n":1}]}`, sealLine("a", 2))
-			s.says(clean, 0, "1 already read")
+			s.says("ingest m.yaml", 0, "1 already read")
 		},
 		"after a list": func(s session) {
 			s.crates("", ", event_id: e.v", `{"id":"a","v":2,"cause":1,"total":5}`, five)
-			s.says(clean, 0)
+			s.says("ingest m.yaml", 0)
 			s.says("instance get a", 0, "state sealed")
 		},
 		"fault": func(s session) {
 			s.crates("", "", five, sealLine("a", 4))
-			s.says("ingest m.yaml", 0, `rule "complete" is broken`)
+			s.says("ingest m.yaml", 1, `rule "complete" is broken`)
 		},
 		"refused": refused(""), "refused with times": refused(", time: e.at"),
 	} {

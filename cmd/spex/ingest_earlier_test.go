@@ -46,13 +46,13 @@ func filterSession(s session) {
 	s.write("m.yaml", `name: jobs
 source: {jsonl: {file: '-', state_dir: state}}
 steps: [{spec: job, when: 'e.status in ["created", "active"]', id: e.job, state: e.status}]`)
-	const gate = "ingest m.yaml --fail-on-unchecked"
+	const gate = "ingest m.yaml"
 	s.sh.stdin = statusLines("1:created 1:viewed 1:active")
 	s.says(gate+" --ignore viewed", 0, "1 without a step")
 	s.sh.stdin = statusLines("2:created 2:viewed 2:running")
 	s.says(gate+" --ignore any", 0, "2 without a step")
 	s.sh.stdin = statusLines("3:created 3:viewed 3:running")
-	s.says(gate+" --ignore viewed", 1, "1 record with an unknown value", "--ignore any")
+	s.says(gate+" --ignore viewed", 1, "1 with an unknown value", "--ignore any")
 
 	s.says("deviations", 0)
 	line := regexp.MustCompile(`\b[0-9a-f]{10}\b`).FindString(s.sh.stdout.String())
@@ -65,13 +65,13 @@ steps: [{spec: job, when: 'e.status in ["created", "active"]', id: e.job, state:
 	s.sh.stdin = statusLines("5:created 5:viewed")
 	s.says(gate, 0, "1 with an unknown value")
 	s.sh.stdin = statusLines("6:created 6:viewed") + "oops\n"
-	s.says(gate, 1, "1 bad record")
+	s.says(gate, 1, "1 bad", "skipped records")
 }
 
 func (s session) ingestStatuses(events, flags string, texts ...string) {
 	s.Helper()
 	s.sh.stdin = statusLines(events)
-	s.says("ingest m.yaml "+flags, 0, texts...)
+	s.says("ingest m.yaml --fail-on-deviation=false "+flags, 0, texts...)
 }
 
 func numberIDSession(s session) {

@@ -11,7 +11,7 @@ func TestAFirstActionThatStaysInTheInitialStateIsJudged(t *testing.T) {
 		s.says("spec apply job.yaml", 0)
 		s.writeMapping("action: e.did, state: e.status" + begins)
 		s.sh.stdin = `{"job":1,"did":"create","status":"created"}` + "\n" + `{"job":2,"did":"complete","status":"created"}`
-		s.says("ingest m.yaml --fail-on-deviation", 1, "--[complete]-> created", "!--[create]")
+		s.says("ingest m.yaml", 1, "--[complete]-> created", "!--[create]")
 	}
 }
 
@@ -26,5 +26,5 @@ rules: [{name: warned, action: fail, expect: warn, within: 1h}]
 	s.says("spec apply job.yaml", 0)
 	s.writeMapping("state: e.status")
 	s.sh.stdin = `{"job":1,"status":"ended"}`
-	s.says("ingest m.yaml --fail-on-unchecked", 1, "1 instance adopted")
+	s.says("ingest m.yaml", 1, "1 instance adopted")
 }

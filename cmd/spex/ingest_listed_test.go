@@ -15,10 +15,10 @@ func billLine(id, action string) string {
 }
 
 // ingestLines replaces a log, and reads it.
-func (s session) ingestLines(lines ...string) {
+func (s session) ingestLines(status int, lines ...string) {
 	s.Helper()
 	s.write("bills.log", strings.Join(lines, "\n")+"\n")
-	s.says("ingest m.yaml", 0)
+	s.says("ingest m.yaml", status)
 }
 
 // fixLosses checks how many records the open lines about the source have, and marks these lines as fixed.
@@ -47,56 +47,56 @@ func TestUncheckedRecordsCountOnce(t *testing.T) {
 	for name, test := range map[string]func(session){
 		"grown": func(s session) {
 			lines := []string{"banner", a, `{"did":"charge"}`, billLine("a", "dance"), "junk"}
-			s.ingestLines(lines...)
+			s.ingestLines(1, lines...)
 			s.fixLosses(4)
-			s.says("ingest m.yaml --fail-on-unchecked", 1)
+			s.says("ingest m.yaml", 0) // the marks hold
 			s.fixLosses(0)
 			lines = append(lines, "junk", billLine("a", "dance"), "junk")
-			s.ingestLines(lines...)
+			s.ingestLines(1, lines...)
 			s.fixLosses(7)
-			s.ingestLines(append(lines, b)...)
+			s.ingestLines(0, append(lines, b)...)
 			s.fixLosses(0)
 		},
 		"replaced": func(s session) {
-			s.ingestLines("banner", a, "junk 1")
-			s.ingestLines("banner", a, "junk 2")
+			s.ingestLines(1, "banner", a, "junk 1")
+			s.ingestLines(1, "banner", a, "junk 2")
 			s.fixLosses(3)
-			s.ingestLines("banner", b, "junk 2")
+			s.ingestLines(1, "banner", b, "junk 2")
 			s.fixLosses(5)
-			s.ingestLines("banner")
-			s.ingestLines("banner")
+			s.ingestLines(1, "banner")
+			s.ingestLines(1, "banner")
 			s.fixLosses(7)
 		},
 		"withdrawn": func(s session) {
-			s.ingestLines(a, "junk")
+			s.ingestLines(1, a, "junk")
 			s.write("bills.log", a+"\n")
 			s.says("ingest m.yaml --read-again", 0)
 			s.fixLosses(0)
-			s.ingestLines(a, "junk")
+			s.ingestLines(1, a, "junk")
 			s.fixLosses(1)
 		},
 		"deleted": func(s session) {
-			s.ingestLines(a, "junk")
+			s.ingestLines(1, a, "junk")
 			s.says("spec delete bill", 0)
 			s.says("spec apply bill.yaml", 0)
-			s.ingestLines(a, "junk")
+			s.ingestLines(1, a, "junk")
 			s.says("deviations --summary -o json", 0, "bad_record")
 		},
 		"disordered": func(s session) {
 			credit := func(year string) []string { return []string{strings.Replace(billLine("a", "credit"), "2020", year, 1)} }
 			lines := slices.Concat([]string{a}, slices.Repeat(credit("2022"), 600), credit("2021"))
-			s.ingestLines(lines...)
+			s.ingestLines(1, lines...)
 			s.fixLosses(1)
-			s.ingestLines(lines...)
+			s.ingestLines(1, lines...)
 			s.fixLosses(0)
 		},
 		"erased": func(s session) {
 			lines := []string{a, billLine("a", "credit"), billLine("a", "credit")}
-			s.ingestLines(lines...)
+			s.ingestLines(0, lines...)
 			s.says("instance erase a", 0)
-			s.ingestLines(lines...)
+			s.ingestLines(1, lines...)
 			s.fixLosses(3)
-			s.ingestLines(append(lines, b)...)
+			s.ingestLines(0, append(lines, b)...)
 			s.fixLosses(0)
 		},
 	} {

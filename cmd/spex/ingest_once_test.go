@@ -77,60 +77,60 @@ func asArrived(test func(session)) func(session) {
 func placedVersionsSession(s session) {
 	lines := []string{"a charge 50 10", "a close 0 30", "a credit 40 20", "a credit 40 20", "a charge 50 10", "a credit 10 21"}
 	s.bills(", position: e.v", everyBill, lines...)
-	s.says("ingest m.yaml --fail-on-deviation", 0, "steps 6 (3 taken, 1 began, 2 already read)", "!dropped", "!NOT CHECKED")
-	s.says("ingest m.yaml --fail-on-deviation", 0, "steps 6 (6 already read)")
+	s.says("ingest m.yaml", 0, "steps 6 (3 taken, 1 began, 2 already read)", "!dropped", "!NOT CHECKED")
+	s.says("ingest m.yaml", 0, "steps 6 (6 already read)")
 	s.says("instance get a", 0, "state closed", "arrived late")
 
 	lines = []string{"b charge 50 1", "b credit 80 2", "b close 0 3"}
 	s.bills(", position: e.v", []string{`e.did != "credit"`}, lines...)
-	s.says("ingest m.yaml --fail-on-deviation", 0)
+	s.says("ingest m.yaml", 0)
 	s.bills(", position: e.v", everyBill, lines...)
-	s.says("ingest m.yaml", 0, "1 taken, 2 already read", `rule "covered" is broken`, "0 + 80 <= 50", "!forbidden:")
+	s.says("ingest m.yaml", 1, "1 taken, 2 already read", `rule "covered" is broken`, "0 + 80 <= 50", "!forbidden:")
 }
 
 // Lines are judged by their times. If only the order of the lines is correct, and clock_skew allows it, that is no deviation.
 func placedTimesSession(s session) {
 	s.bills("", everyBill, "a charge 50 1000", "a close 0 2000", "a credit 1 1500")
-	s.says("ingest m.yaml --fail-on-deviation --fail-on-unchecked", 0, "steps 3 (2 taken, 1 began)")
+	s.says("ingest m.yaml", 0, "steps 3 (2 taken, 1 began)")
 	s.bills("", everyBill, "b charge 50 1000", "b credit 1 1200", "b close 0 1100")
-	s.says("ingest m.yaml", 0, "No deviations", "1 possible deviation", "Set clock_skew in the mapping")
+	s.says("ingest m.yaml", 1, "No deviations", "1 possible deviation", "Set clock_skew in the mapping")
 	s.bills("", everyBill, "c charge 50 1000", "c credit 1 2000", "c close 0 1100")
-	s.says("ingest m.yaml", 0, "forbidden: closed --[credit]->")
+	s.says("ingest m.yaml", 1, "forbidden: closed --[credit]->")
 }
 
 func editedSession(s session, more string) {
 	lines := []string{"a charge 50 1", "a credit 30 2", "b charge 5 3", "b close 0 4"}
 	s.bills(more, everyBill, lines...)
-	s.says("ingest m.yaml --fail-on-deviation", 0)
-	s.says("ingest m.yaml --fail-on-unchecked", 0, "4 already read", "!changed")
+	s.says("ingest m.yaml", 0)
+	s.says("ingest m.yaml", 0, "4 already read", "!changed")
 	s.bills(more, []string{"false", "true"}, lines...)
-	s.says("ingest m.yaml --fail-on-deviation", 0, "steps 4 (4 already read)", "the mapping has changed")
-	s.says("ingest m.yaml --fail-on-unchecked", 1, "checked: 4 steps read with another mapping", "!0 instances")
+	s.says("ingest m.yaml", 1, "steps 4 (4 already read)", "the mapping has changed")
+	s.says("ingest m.yaml", 1, "open 4 records", "read before with another mapping", "!0 instances")
 	s.bills(more, []string{`e.did == "credit"`, "false", "true"}, append(lines, "a credit 10 5")...)
-	s.says("ingest m.yaml --fail-on-deviation", 0, "steps 7 (2 taken, 5 already read)")
-	s.says("ingest m.yaml -o json", 0, `"other_mapping": 5`)
+	s.says("ingest m.yaml", 1, "steps 7 (2 taken, 5 already read)")
+	s.says("ingest m.yaml -o json", 1, `"other_mapping": 5`)
 }
 
 // An event with two steps is written once more after an entry was added.
 func editedEventsSession(s session) {
 	lines := []string{"a charge 50 1", "a credit 20 2"}
 	s.bills(", event_id: e.v", []string{"true", `e.did == "credit"`}, lines...)
-	s.says("ingest m.yaml --fail-on-deviation", 0, "2 taken")
+	s.says("ingest m.yaml", 0, "2 taken")
 	s.bills(", event_id: e.v", []string{"false", "true", `e.did == "credit"`}, append(lines, lines[1])...)
-	s.says("ingest m.yaml --fail-on-deviation", 0, "steps 5 (5 already read)")
+	s.says("ingest m.yaml", 1, "steps 5 (5 already read)")
 }
 
 func mendedSession(s session, more string) {
 	lines := []string{"a charge 50 1", "a credit 80 2", "a close 0 3", "b charge 5 4"}
 	s.bills(more, []string{`e.did != "credit"`}, lines...)
-	s.says("ingest m.yaml --fail-on-deviation", 0)
+	s.says("ingest m.yaml", 0)
 	s.bills(more, everyBill, lines...)
-	s.says("ingest m.yaml", 0, "--read-again", "!covered\" is broken", "Records were read before with another mapping")
-	s.says("ingest m.yaml --read-again --fail-on-deviation", 1, "steps 4 (2 taken, 2 began)", "instances 2 judged anew", "!gap", "!NOT CHECKED")
+	s.says("ingest m.yaml", 1, "--read-again", "!covered\" is broken", "Records were read before with another mapping")
+	s.says("ingest m.yaml --read-again", 1, "steps 4 (2 taken, 2 began)", "instances 2 judged anew", "!gap", "!NOT CHECKED")
 	s.says("instance get a -o json", 0, `"seq": 4`, "covered")
-	s.says("ingest m.yaml", 0, "4 already read", "!changed")
+	s.says("ingest m.yaml", 1, "4 already read", "!changed")
 	s.bills(more, everyBill, lines[:2]...)
-	s.says("ingest m.yaml --read-again", 0, "gaps 1", "had later steps")
+	s.says("ingest m.yaml --read-again", 1, "gaps 1", "had later steps")
 }
 
 // Reading again takes from no instance what it cannot give back.
@@ -140,41 +140,41 @@ func keptSession(s session) {
 	s.says("ingest m.yaml", 0)
 	s.says("instance transition b close", 0)
 	s.bills(", position: e.v", everyBill, lines[1:]...)
-	s.says("ingest m.yaml --read-again --fail-on-unchecked", 1, "2 already read", "instances 2 left as they were")
+	s.says("ingest m.yaml --read-again", 1, "2 already read", "instances 2 left as they were")
 	s.says("instance get a -o json", 0, `"seq": 3`)
 	s.says("instance get b", 0, "state closed")
 }
 
 func olderSession(s session) {
 	s.bills("", everyBill, "a close 0 7000", "a credit 1 6999", "a charge 50 1", "b charge 1 1")
-	s.says("ingest m.yaml --fail-on-deviation", 1, "2 dropped as out of order", "newest first", "place=stdin:2", "!forbidden")
-	s.says("ingest m.yaml --fail-on-deviation", 1, "4 already read", "2 steps out of order")
+	s.says("ingest m.yaml", 1, "2 dropped as out of order", "newest first", "place=stdin:2", "!forbidden")
+	s.says("ingest m.yaml", 1, "4 already read", "2 steps dropped as out of order")
 	s.says("deviations --fail-on-unchecked", 1, "were out of order", "open 2 steps", "2 steps dropped as out of order")
 	s.says("deviations --summary -o json", 0, "dropped 2 steps that came after later ones", `"examples": [ "a"`)
 	s.says("instance get a", 0, "state closed")
 	s.bills("", everyBill, "a charge 50 1", "a credit 1 6999", "a close 0 7000")
-	s.says("ingest m.yaml --read-again --fail-on-deviation", 0, "steps 3 (2 taken, 1 began)", "!dropped", "!gap")
+	s.says("ingest m.yaml --read-again", 0, "steps 3 (2 taken, 1 began)", "!dropped", "!gap")
 }
 
 // The record that begins the instance replaces the adoption, so all records take their place.
 func newestFirstSession(s session) {
 	s.bills("", everyBill, "a close 0 7000", "a credit 1 6999", "a charge 50 1")
-	s.says("ingest m.yaml --fail-on-deviation", 0, "No deviations in 4 steps", "!dropped")
+	s.says("ingest m.yaml", 0, "No deviations in 4 steps", "!dropped")
 	s.says("instance get a", 0, "state closed")
 }
 
 func clocksSession(s session) {
 	s.bills("", everyBill, "a charge 50 1000", "a credit 1 1000", "a credit 1 800", "a credit 1 600", "a close 0 990", "a close 0 1000")
-	s.says("ingest m.yaml", 0, "steps 6 (4 taken, 1 began, 1 dropped as out of order)", "place=stdin:4", "1 forbidden")
+	s.says("ingest m.yaml", 1, "steps 6 (4 taken, 1 began, 1 dropped as out of order)", "place=stdin:4", "1 forbidden")
 	s.bills("}\nclock_skew: 1h #", everyBill, "b charge 50 3601", "b close 0 1", "b close 0 1", "b close 0 0")
-	s.says("ingest m.yaml", 0, "steps 4 (2 taken, 1 began, 1 dropped as out of order)", "place=stdin:4", "1 forbidden")
+	s.says("ingest m.yaml", 1, "steps 4 (2 taken, 1 began, 1 dropped as out of order)", "place=stdin:4", "1 forbidden")
 }
 
 func overtakenSession(s session) {
 	lines := []string{"a charge 50 10", "a close 0 30", "a credit 80 20", "a credit 80 20", "a charge 50 10", "a credit 1 21", "a credit 1 5"}
 	s.bills(", position: e.v", everyBill, lines...)
-	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 7 (1 taken, 1 began, 2 already read, 3 dropped as out of order)")
-	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 7 (7 already read)", "3 steps out of order")
+	s.says("ingest m.yaml", 1, "steps 7 (1 taken, 1 began, 2 already read, 3 dropped as out of order)")
+	s.says("ingest m.yaml", 1, "steps 7 (7 already read)", "3 steps dropped as out of order")
 }
 
 // A merged file has records that a kept instance has from other files, and one that is new.
@@ -185,8 +185,8 @@ func mergedSession(s session) {
 	s.bills("", everyBill, "a credit 10 4")
 	s.says("ingest m.yaml", 0, "1 taken")
 	s.bills("", everyBill, "b charge 1 0", "a charge 50 1", "a credit 30 3", "a credit 10 4", "a credit 2 5", "a credit 2 5")
-	s.says("ingest m.yaml --read-again --fail-on-deviation", 0, "steps 6 (2 taken, 1 began, 3 already read)", "1 left as they were")
-	s.says("ingest m.yaml --fail-on-deviation", 0, "6 already read")
+	s.says("ingest m.yaml --read-again", 1, "steps 6 (2 taken, 1 began, 3 already read)", "1 left as they were")
+	s.says("ingest m.yaml", 0, "6 already read")
 	s.says("instance get a -o json", 0, `"seq": 7`)
 }
 
@@ -194,12 +194,12 @@ func lostUpdateSession(s session) {
 	lines := []string{"a charge 50 1", "a credit 30 2", "a credit 40 3", "a close 0 4"}
 	s.bills(", position: e.v", everyBill, lines...)
 	s.sh.stdin = strings.Replace(s.sh.stdin, `"v":3`, `"v":2`, 1)
-	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 4 (2 taken, 1 began, 1 dropped as out of order)", "place=stdin:3")
-	s.says("ingest m.yaml --fail-on-deviation", 1, "4 already read", "1 step out of order")
+	s.says("ingest m.yaml", 1, "steps 4 (2 taken, 1 began, 1 dropped as out of order)", "place=stdin:3")
+	s.says("ingest m.yaml", 1, "4 already read", "1 step dropped as out of order")
 }
 
 func misreadSession(s session) {
 	s.bills("", everyBill, "a charge 11 1", "a credit 22 2", "b charge 33 3")
 	s.sh.stdin = strings.NewReplacer(`"sum":11`, `"sum":"2.345"`, `"sum":22`, `"sum":"1.234"`, `"sum":33`, `"sum":"12,50"`).Replace(s.sh.stdin)
-	s.says("ingest m.yaml --fail-on-unchecked", 1, "checked: 2 amounts that may have been misread", "!0 bad")
+	s.says("ingest m.yaml", 1, "2 may have been misread", "not everything was checked", "!0 bad")
 }

@@ -25,7 +25,7 @@ steps:
 {"id": "wrong", "did": "count", "item": "a", "left": 9}
 {"id": "wrong", "did": "pick", "item": "a", "quantity": 1, "left": 7}
 `, "LONG", strings.Repeat("x", 2000))
-	s.says("ingest m.yaml", 0, "3 bad")
+	s.says("ingest m.yaml", 1, "3 bad")
 	s.says("instance get skips", 0, "lacks a step", `Rule "picked" was not checked`, `possible deviation: rule "picked"`, "!forbidden")
 	s.says("instance get hides", 0, `Rule "empty" was not checked`)
 	s.says("instance get wrong", 0, `breaks rule "picked"`, "lacks a step")

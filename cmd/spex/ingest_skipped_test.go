@@ -103,7 +103,7 @@ func TestASkippedRecordMarksItsInstanceOnceAndInItsPlace(t *testing.T) {
 			}
 			s.logs(lives...)
 			for _, command := range []string{"ingest m.yaml", "ingest m.yaml", "ingest m.yaml --read-again"} {
-				s.says(command, 0, "8 bad")
+				s.says(command, 1, "8 bad")
 				for _, b := range books {
 					s.has(strings.Fields(b.life)[0], b.marks, b.accused)
 				}
@@ -111,14 +111,14 @@ func TestASkippedRecordMarksItsInstanceOnceAndInItsPlace(t *testing.T) {
 			s.says("deviations", 0, "possible deviation", "!cannot tell which instances")
 
 			s.maps(mendedStep + more)
-			s.says("ingest m.yaml", 0)
+			s.says("ingest m.yaml", 1)
 			s.has("last", 0, false)
 			if name == "numbers" { // a number that was passed over still takes its place
 				s.has("untimed", 0, false)
 			} else {
 				s.has("untimed", 1, false)
 			}
-			s.says("ingest m.yaml --read-again", 0)
+			s.says("ingest m.yaml --read-again", 1)
 			for _, b := range books {
 				s.has(strings.Fields(b.life)[0], 0, b.accused)
 			}
@@ -130,16 +130,16 @@ func TestASkippedRecordMarksItsInstanceOnceAndInItsPlace(t *testing.T) {
 func TestAMappingThatReadNothingLeavesNoMarks(t *testing.T) {
 	s := newLending(t, "")
 	s.logs("a ~lend ~return ~return")
-	s.says("ingest m.yaml", 0, "3 bad")
+	s.says("ingest m.yaml", 1, "3 bad")
 	s.maps(mendedStep)
-	s.says("ingest m.yaml", 0)
+	s.says("ingest m.yaml", 1)
 	s.has("a", 0, true)
 }
 
 func TestASkippedRecordWithoutATimeMeetsOnlyTheDeadlinesAroundIt(t *testing.T) {
 	s := newLending(t, "rules: [{name: back, action: lend, expect: return, within: 90m}]")
 	s.logs("met lend ~return", "too-late lend renew renew ~return", "next-loan lend ~return lend")
-	s.says("ingest m.yaml --fail-on-deviation", 1)
+	s.says("ingest m.yaml", 1)
 	s.has("met", 1, false)
 	s.has("too-late", 1, true)
 	s.has("next-loan", 1, true)
@@ -152,7 +152,7 @@ func TestARecordWithoutAnInstanceIsNamedAndExcusesNobody(t *testing.T) {
 {"id": "a", "did": "discard", "at": 1433117000}
 {"id": "b", "did": "lend"}
 `)
-	s.says("ingest m.yaml", 0, "2 bad")
+	s.says("ingest m.yaml", 1, "2 bad")
 	s.says("deviations --fail-on-deviation", 1, `the source "m" skipped records. Spex cannot tell which instances`)
 	s.says("deviations -o json", 0, `"nearby_losses"`)
 }

@@ -55,18 +55,20 @@ func linesSession(s session) {
 	s.sh.stdin = jobLines
 	s.says("ingest m.yaml --dry-run", 0, "stdin:2: job 9007199254740993: begins -> created", `-> completed data.cost="9.50"`, "9 records (1 without a step, 2 bad), 6 steps; nothing was sent")
 	s.says("ingest m.yaml --dry-run -o json", 0, `{"place":"stdin:3","spec":"job","id":"9007199254740992","kind":"step"`)
-	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 6 (3 taken, 2 began, 1 unchanged)", "4 ok, 1 forbidden", "place=stdin:6", "e.status is missing")
+	s.says("ingest m.yaml", 1, "steps 6 (3 taken, 2 began, 1 unchanged)", "4 ok, 1 forbidden", "place=stdin:6", "e.status is missing")
 	s.says("instance get 9007199254740993", 0, "completed", "cost=9.50", "!forbidden")
-	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 6 (6 already read)", "1 deviation open or back")
+	s.says("ingest m.yaml", 1, "steps 6 (6 already read)", "1 deviation open or back")
 	s.sh.stdin += `{"job":4,"old":"active","status":"completed","cost":11}` + "\n" + `{"job":9007199254740993,"old":"created","status":"active"}`
-	s.says("ingest m.yaml -o json", 0, `"already_read": 6`, `"adopted": 1`, `"deviations": 2`)
+	s.says("ingest m.yaml -o json", 1, `"already_read": 6`, `"adopted": 1`, `"deviations": 2`)
 	s.says("instance get 4", 0, "broken cheap")
 	s.sh.stdin = `{"task":1}`
-	s.says("ingest m.yaml --fail-on-deviation", 1, "no record became a step")
+	s.says("ingest m.yaml", 1, "no record became a step")
 	s.sh.stdin = `{"job":5,"status":"created"}`
-	s.says("ingest m.yaml --fail-on-deviation", 0, "open") // the deviations are those of other runs
+	s.says("ingest m.yaml", 1, "not everything was checked") // the bad records are still open
+	s.sh.stdin = `{"job":6,"status":"created"}`
+	s.says("ingest m.yaml --fail-on-unchecked=false", 0, "open") // the deviations are those of other runs
 	s.sh.stdin = `{"task":1}`
-	s.says("ingest m.yaml", 0, "the mapping matches nothing", "m.yaml:4: no record has matched has(e.job)")
+	s.says("ingest m.yaml", 1, "the mapping matches nothing", "m.yaml:4: no record has matched has(e.job)")
 	s.writeMapping("stat: e.status")
 	s.says("ingest m.yaml", 3, `m.yaml:4:46: a step has no key "stat" (did you mean "state"?)`)
 }
@@ -81,7 +83,7 @@ func eventsSession(s session) {
 {"job":1,"event":"b","cause":"a","did":"fetch"}
 {"job":1,"event":"b","cause":"a","did":"fetch"}
 {"job":1,"event":"b","did":"complete"}`
-	s.says("ingest m.yaml --fail-on-deviation", 0, "1 began, 1 already read, 1 refused", "place=stdin:5")
+	s.says("ingest m.yaml", 1, "1 began, 1 already read, 1 refused", "place=stdin:5")
 	s.says("instance get 1", 0, "state completed", "!forbidden")
 }
 
@@ -101,7 +103,7 @@ func discoverySession(s session) {
 	s.says("spec discover m.yaml --rules --out job.yaml", 0, "2 rules, 0 timeouts", "left out 1 rule that would add little: --all-rules",
 		"expect about 1% of instances to be flagged", "done-cost-adds-up has 1 exception, first 99")
 	s.says("spec apply job.yaml", 0)
-	s.says("ingest m.yaml --fail-on-deviation", 1, "done-cost-adds-up")
+	s.says("ingest m.yaml", 1, "done-cost-adds-up")
 	s.sh.stdin = ""
 	s.says("spec discover m.yaml", 3, "no step of job was seen")
 	s.write("followed.yaml", "name: jobs\nsource: {jsonl: {file: jobs.log, follow: true}}\nsteps: [{spec: job, id: e.job, state: e.status}]")
@@ -131,6 +133,6 @@ func anyDiscoverySession(s session, rounds int) {
 		s.writeMapping(steps[seed%uint64(len(steps))])
 		s.says("spec discover m.yaml --out job.yaml", 0)
 		s.says("spec apply job.yaml", 0)
-		s.says("ingest m.yaml --fail-on-deviation", 0, "!refused", "!bad")
+		s.says("ingest m.yaml", 0, "!refused", "!bad")
 	}
 }

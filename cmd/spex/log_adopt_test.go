@@ -33,18 +33,18 @@ func TestLogsBeginCasesAsIngestDoes(t *testing.T) {
 	}
 	replay := func(flags string, status int, texts ...string) {
 		t.Helper()
-		s.says("replay log.csv --spec ticket --fail-on-deviation "+flags, status, texts...)
+		s.says("replay log.csv --spec ticket "+flags, status, texts...)
 	}
 
 	const mayBeOlder = "case,activity,time|a,abort,@1|a,repay,@2"
 	check(mayBeOlder, "--actions-only", 1, "!adopted")
-	check(mayBeOlder, "--actions-only --adopt", 0, "adopted 1 instance", "bought-before")
-	replay("--actions-only --adopt", 0)
-	replay("--actions-only --adopt", 0)
+	check(mayBeOlder, "--actions-only --adopt", 1, "adopted 1 instance", "bought-before")
+	replay("--actions-only --adopt", 1)
+	replay("--actions-only --adopt", 1)
 	s.says("instance get a -o json", 0, `"seq": 3`, `"adopted": true`)
 
 	// The later events choose the state of an action that shows none.
-	check("case,activity,time|b,view,@1|b,repay,@2", "--actions-only --adopt", 0, "adopted 1 instance")
+	check("case,activity,time|b,view,@1|b,repay,@2", "--actions-only --adopt", 1, "adopted 1 instance")
 	check("case,activity,time|b,win,@1|b,abort,@2|b,repay,@3", "--actions-only --adopt", 1, "!adopted")
 	check("case,activity,state,time|c,print,free,@1|c,buy,bought,@2", "--state state --adopt", 0, "!adopted")
 
@@ -52,8 +52,8 @@ func TestLogsBeginCasesAsIngestDoes(t *testing.T) {
 	replay("--state state", 1)
 	replay("--state state --adopt", 1)
 	check("case,state|d,void", "--states-only", 0)
-	replay("--states-only", 0)
-	replay("--states-only --adopt", 0)
+	replay("--states-only", 1)
+	replay("--states-only --adopt", 1)
 	s.says("instance get d -o json", 0, `"seq": 2`)
 	check("case,old_state,activity,state|e,free,view,free|e,free,buy,bought", "--state state", 0, "!adopted")
 	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{s.sh.env["SPEX_ADDR"]}})
@@ -64,6 +64,6 @@ func TestLogsBeginCasesAsIngestDoes(t *testing.T) {
 	if _, err := c.TransitionBatch(t.Context(), []*spexv1.TransitionRequest{{Id: "e", Snapshot: true, Spec: "ticket", ToState: "free"}}); err != nil {
 		t.Fatal(err)
 	}
-	replay("--state state", 0)
+	replay("--state state", 1)
 	s.says("instance get e -o json", 0, `"seq": 3`, `"adopted": true`)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -48,7 +49,7 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 		{"until before the log", waits, "--until 2014-03-02", cli.ExitUsage, []string{"before the first step of the log, at 2015-03-01 01:00"}},
 		{"until within the log", waits, "--until 2015-03-01T05:00Z", 0, []string{"until 2015-03-01 05:00", "steps after --until, up to 2015-03-02 06:00"}},
 		{"a nested field", object + `"fee":20}}`, "", 1, []string{`the field "fee" from "loan.fee"`, "20 < 9"}},
-		{"two nested fields", object + `"fee":20},"bank":{"fee":1}}`, "", 0, []string{`"loan.fee" or "bank.fee"`}},
+		{"two nested fields", object + `"fee":20},"bank":{"fee":1}}`, "", 1, []string{`"loan.fee" or "bank.fee"`}},
 		{"JSON from copy", object + `"note":"a 3\\" nail"}}`, "", cli.ExitFailed, []string{"psql -At", "!--skip-bad-lines"}},
 		{"JSON from copy, skipped", object + `"fee":1}}|` + object + `"note":"\\"x\\""}}`, "--skip-bad-lines", 0, []string{"steps may be missing", "psql -At"}},
 		{"JSON below a header", " j |-----| " + object + `"fee":1}}|(1 row)`, "", cli.ExitFailed, []string{"psql -At", "!--skip-bad-lines"}},
@@ -60,14 +61,16 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 			s := session{t, sh}
 			s.write("export", logText(c.log))
 			s.says("log check export loan.yaml "+c.flags, c.status, c.want...)
-			s.says("replay export --spec loan --concurrency 1 --fail-on-deviation --prefix "+strings.ReplaceAll(c.name, " ", "_")+" "+c.flags, c.status, c.want...)
+			own := " --namespace " + regexp.MustCompile(`\W+`).ReplaceAllString(strings.ToLower(c.name), "-") // what one leaves unchecked fails the next
+			s.says("spec apply loan.yaml"+own, 0)
+			s.says("replay export --spec loan --concurrency 1 "+c.flags+own, c.status, c.want...)
 		})
 	}
 	root.write("export", logText("case,activity,time,fee|a,submit,@1,1|a,approve,,|b,submit,@2,1"))
-	root.says("log check export loan.yaml --fail-on-unchecked", 1, "not everything was checked: 1 step without a time")
+	root.says("log check export loan.yaml", 1, "not everything was checked: 1 step without a time")
 	const replay = "replay export --spec loan --concurrency 1 --continue"
 	root.write("export", logText(waits))
-	root.says(replay, 0)
+	root.says(replay, 1)
 	root.write("export", logText("case,activity,time,fee|b,submit,@30,1.0"))
 	root.says(replay, cli.ExitFailed, `line 2 has "submit"`, `with "1.0" for "fee", and the stored step has "1"`)
 	root.says("log check export loan.yaml --draw loan.PNG", cli.ExitUsage, "only SVG", "loan.svg")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/logs"
+	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -28,15 +29,15 @@ func TestLogCheckTakesAMapping(t *testing.T) {
 	const check = "log check m.yaml crate.yaml"
 	s.crates(", follow: true", ", time: e.at", putLine("a", 3), sealLine("a", 3), putLine("b", 1))
 	s.says(check, 0, "2 of 2 instances conform to crate", "3 records, 5 steps", "until 2020-01-01 00:01:00Z", "!source")
-	s.says(check+" --until 2020-01-01T00:59:00Z --fail-on-unchecked -o json", 0, "No deviations in 7 steps of 2 instances", `"unchecked_gate": null`)
+	s.says(check+" --until 2020-01-01T00:59:00Z -o json", 0, "No deviations in 7 steps of 2 instances", `"unchecked_gate": null`)
 	s.says(check+" --until 2020-01-01T01:01:00Z", 1, `timeout in state "open" 1 1 b, crates.log:3`, "!source")
 	if _, err := os.Stat("n-state"); err == nil {
 		t.Error("the check has used the state_dir of the mapping")
 	}
 	s.crates("", "", putLine("a", 3), sealLine("a", 3), putLine("b", 251))
-	s.says(check+" --fail-on-unchecked", 1, "NOT CHECKED", "bad record 1 1 b, crates.log:3", "No deviations")
+	s.says(check, 1, "NOT CHECKED", "bad record 1 1 b, crates.log:3", "No deviations")
 	s.crates("", "", putLine("a", 3), sealLine("a", 3))
-	s.says(check+" --fail-on-unchecked", 1, "4 steps without a time", "the mapping needs the key time")
+	s.says(check, 1, "4 steps without a time", "the mapping needs the key time")
 	s.crates("", "")
 	s.says(check, 1, "nothing was checked")
 
@@ -77,69 +78,67 @@ steps: [{spec: parcel, id: e.id, action: e.do, time: e.at, begins: 'e.do == "boo
 
 func TestLogCheckSortsTheRecordsOfAMapping(t *testing.T) {
 	long.InGate(t)
-	const clean, strict = "!NOT CHECKED", " --fail-on-unchecked"
+	const clean = "!NOT CHECKED"
 	for _, c := range []struct {
-		name, spec, keys, stepKeys, flags string
-		logs                              []string
-		status                            int
-		says                              []string
+		name, spec, keys, stepKeys string
+		logs                       []string
+		status                     int
+		says                       []string
 	}{
-		{name: "newest first, with equal times", logs: []string{"a send 30, a weigh 10, a book 10"}, flags: strict},
-		{name: "any order in two files", logs: []string{"a send 50, b weigh 21, a book 00", "b send 40, a weigh 20, b book 01"},
-			flags: strict},
+		{name: "newest first, with equal times", logs: []string{"a send 30, a weigh 10, a book 10"}},
+		{name: "any order in two files", logs: []string{"a send 50, b weigh 21, a book 00", "b send 40, a weigh 20, b book 01"}},
 		{name: "a fault in two files", logs: []string{"a weigh 20, b send 40", "a book 00, b book 01"}, status: 1,
 			says: []string{"1 of 2 instances conform", "booked --[send]-> sent 1 1 b, 1.log:2", "deviations in 1 of 2 instances"}},
-		{name: "equal times in two files", logs: []string{"a book 00, a send 10", "a weigh 10"}, says: []string{"!DEVIATION"}},
-		{name: "a beginning with an equal time", logs: []string{"a weigh 10", "a book 10"}, says: []string{"!DEVIATION"}},
-		{name: "equal times in a file without order", logs: []string{"a send 10, a book 00, a weigh 10"}, says: []string{"!DEVIATION"}},
+		{name: "equal times in two files", logs: []string{"a book 00, a send 10", "a weigh 10"}, status: 1, says: []string{"!DEVIATION"}},
+		{name: "a beginning with an equal time", logs: []string{"a weigh 10", "a book 10"}, status: 1, says: []string{"!DEVIATION"}},
+		{name: "equal times in a file without order", logs: []string{"a send 10, a book 00, a weigh 10"}, status: 1, says: []string{"!DEVIATION"}},
 		{name: "equal times in a sorted file", logs: []string{"a book 00, a send 10, a weigh 10"}, status: 1, says: []string{"a, 1.log:2"}},
-		{name: "a copy counts once", logs: []string{"a weigh 10, a book 00", "a weigh 10, a book 00, a send 20"}, flags: strict},
-		{name: "an event counts once", stepKeys: ", event_id: e.no", logs: []string{"a weigh 10 2, a book 00 1, a weigh 10 2"},
-			flags: strict},
+		{name: "a copy counts once", logs: []string{"a weigh 10, a book 00", "a weigh 10, a book 00, a send 20"}},
+		{name: "an event counts once", stepKeys: ", event_id: e.no", logs: []string{"a weigh 10 2, a book 00 1, a weigh 10 2"}},
 		{name: "positions before times", stepKeys: ", position: e.no", logs: []string{"a send 10 3, a weigh 30 2, a book 00 1"},
 			says: []string{"in 4 steps"}},
-		{name: "clocks that differ", logs: []string{"a book 00, a weigh 11, a send 10"}, says: []string{"possible", "!DEVIATION"}},
+		{name: "clocks that differ", logs: []string{"a book 00, a weigh 11, a send 10"}, status: 1, says: []string{"possible", "!DEVIATION"}},
 		{name: "clocks cannot differ so much", logs: []string{"a book 00, a weigh 16, a send 10"}, status: 1, says: []string{"a, 1.log:3"}},
-		{name: "a creation that was retried", logs: []string{"a weigh 01, a send 02, a book 00, b book 03, b weigh 04"}, flags: strict},
-		{name: "clocks in two lines", logs: []string{"a book 01, a weigh 00"}, says: []string{"!DEVIATION"}},
+		{name: "a creation that was retried", logs: []string{"a weigh 01, a send 02, a book 00, b book 03, b weigh 04"}},
+		{name: "clocks in two lines", logs: []string{"a book 01, a weigh 00"}, status: 1, says: []string{"!DEVIATION"}},
 		{name: "a step before the creation", logs: []string{"a weigh 00, a book 01"}, status: 1, says: []string{"a, 1.log:"}},
 		{name: "four equal times in two files", spec: "rules: [{name: noted, action: send, require: count.note > 0}]",
-			logs: []string{"a weigh 10, a send 10", "a book 10, a note 10"}, says: []string{"!DEVIATION"}},
+			logs: []string{"a weigh 10, a send 10", "a book 10, a note 10"}, status: 1, says: []string{"!DEVIATION"}},
 		{name: "any skew", keys: "clock_skew: any", logs: []string{"a book 00, a weigh 30, a send 10"}, says: []string{"in 4 steps"}},
-		{name: "more than the skew", keys: "clock_skew: 1m", logs: []string{"a send 30, a weigh 10, a book 00"}, flags: strict},
+		{name: "more than the skew", keys: "clock_skew: 1m", logs: []string{"a send 30, a weigh 10, a book 00"}},
 		{name: "adopted", logs: []string{"a send 10"}, says: []string{"adopted 1 instance", clean}},
 		{name: "a timeout that is over", spec: "transition_timeout: 5m", logs: []string{"a send 31, a weigh 30, a book 00"}, status: 1,
 			says: []string{`timeout in state "booked" 1 1 a, 1.log:3`}},
 		{name: "a short history", spec: "history_limit: 1", logs: []string{"a book 00, a send 01, a send 02"}, status: 1,
 			says: []string{"a, 1.log:2"}},
-		{name: "bad records", logs: []string{"a book 00, a weigh xx, a send 20, torn"}, flags: strict, status: 1,
+		{name: "bad records", logs: []string{"a book 00, a weigh xx, a send 20, torn"}, status: 1,
 			says: []string{"0 of 1 instance", "bad record 2 1 a, 1.log:2", "booked --[send]-> sent 1 1 a, 1.log:3", "!DEVIATION"}},
-		{name: "no time in another file", logs: []string{"a book 00, a send 20", "a weigh xx"}, says: []string{"possible", "!DEVIATION"}},
-		{name: "no time, newest first", logs: []string{"a send 20, a weigh xx, a book 00"}, says: []string{"possible", "!DEVIATION"}},
+		{name: "no time in another file", logs: []string{"a book 00, a send 20", "a weigh xx"}, status: 1, says: []string{"possible", "!DEVIATION"}},
+		{name: "no time, newest first", logs: []string{"a send 20, a weigh xx, a book 00"}, status: 1, says: []string{"possible", "!DEVIATION"}},
 		{name: "no time, too late to excuse", logs: []string{"a book 00, a send 20, a weigh xx"}, status: 1, says: []string{"a, 1.log:2"}},
 		{name: "no time, and another fault", logs: []string{"a book 00, a weigh 01, a book 20", "a send xx"}, status: 1,
 			says: []string{"a, 1.log:3"}},
 		{name: "an unknown value", stepKeys: `, when: 'e.do in ["book", "weigh"]'`, logs: []string{"a book 00, a lose 01"},
-			says: []string{"unknown value 1 1 a, 1.log:2"}},
+			status: 1, says: []string{"unknown value 1 1 a, 1.log:2"}},
 		{name: "skipped", keys: "unknown: skip", logs: []string{"a book 00, b send 01"}, says: []string{"unknown instance 1 1 b, 1.log:2"}},
-		{name: "held", keys: "unknown: hold", logs: []string{"a book 00, b send 01"}, flags: strict, status: 1,
+		{name: "held", keys: "unknown: hold", logs: []string{"a book 00, b send 01"}, status: 1,
 			says: []string{"step that waits 1 1 b, 1.log:2"}},
 		{name: "held until its cause", stepKeys: `, event_id: e.no, after: 'e.do == "send" ? "2" : ""'`,
-			logs: []string{"a book 00 1, a send 01 3, a weigh 02 2, b book 00 1, b send 01 3"},
-			says: []string{"step that waits 1 1 b, 1.log:5"}},
+			logs:   []string{"a book 00 1, a send 01 3, a weigh 02 2, b book 00 1, b send 01 3"},
+			status: 1, says: []string{"step that waits 1 1 b, 1.log:5"}},
 		{name: "dropped", stepKeys: ", position: e.no", logs: []string{"a book 00 1, a weigh 01 2, a send 02 2"}, status: 1,
 			says: []string{"out of order 1 1 a, 1.log:3"}},
-		{name: "refused", stepKeys: ", event_id: e.no", logs: []string{"a book 00 1, a weigh 01 1"}, flags: strict, status: 1,
+		{name: "refused", stepKeys: ", event_id: e.no", logs: []string{"a book 00 1, a weigh 01 1"}, status: 1,
 			says: []string{"refused step 1 1 a, 1.log:2"}},
 		{name: "a rule that never ran", spec: "rules: [{name: once, action: send, require: count.send == 0}]", logs: []string{"a book 00"},
-			flags: strict, status: 1, says: []string{`rule "once" has not run`}},
+			says: []string{`rule "once" has not run`}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
 			s := session{t, newShell(nil)}
 			s.write("parcel.yaml", bookingSpec+c.spec)
 			s.parcels(c.keys, c.stepKeys, c.logs...)
-			s.says("log check m.yaml parcel.yaml"+c.flags, c.status, append(c.says, "!cluster", "!spex ingest", "!mark", "!level=")...)
+			s.says("log check m.yaml parcel.yaml", c.status, append(c.says, "!cluster", "!spex ingest", "!mark", "!level=")...)
 		})
 	}
 }
@@ -227,7 +226,7 @@ func (p *trip) listedByLogCheck() map[string]uint64 {
 	}
 	found := map[string]uint64{}
 	for _, g := range result.Findings {
-		if g.ID != "" && g.Line > 0 {
+		if logcheck.Kind(g.Finding).Deviates() && g.Line > 0 {
 			found[g.ID] += uint64(g.Count)
 		}
 	}

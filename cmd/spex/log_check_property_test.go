@@ -11,6 +11,8 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/cmd/spex/internal/logs"
+	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/testkit/long"
 )
 
@@ -94,16 +96,22 @@ func TestLogCheckAgreesWithReplay(t *testing.T) {
 		s.sh.stdin = export(header, rows, 0, 99)
 		rt.Logf("%s\n%s\n%s", text, s.sh.stdin, flags)
 		status := s.sh.run(t, fields("log check - p.yaml --out found.csv -o json "+flags)...)
-		replay := "replay - --spec p --concurrency 1 --fail-on-deviation -o json " + flags
+		replay := "replay - --spec p --concurrency 1 -o json " + flags
 		if status == cli.ExitUsage {
 			s.sh.mustRun(t, status, fields(replay)...)
 			return
 		}
 		checked := decodeOutput[logs.LogCheckJSON](s)
-		if got := s.sh.run(t, fields(replay)...); got != status {
+		learns := strings.Contains(text, "model: learned") // the cluster lists that until the model is sealed
+		if got := s.sh.run(t, fields(replay)...); got != status && (!learns || status != cli.ExitOK || got != cli.ExitNo) {
 			rt.Fatalf("replay ends with %d, log check with %d: %s", got, status, s.sh.stderr.String())
 		}
 		replayed := parseReplay(t, s.sh.stdout.String())
+		standing := replayed.Specs[0].VerdictJSON
+		standing.BlindSpots = slices.DeleteFunc(standing.BlindSpots, func(b view.BlindSpotJSON) bool { return b.Kind == triage.Learning })
+		if status != cli.ExitFailed && !slices.Equal(failingIDs(standing), failingIDs(checked.Summary)) {
+			rt.Fatalf("the cluster has not checked %+v\nlog check: %+v", standing.BlindSpots, checked.Summary.BlindSpots)
+		}
 		if replayed.Conformance != checked.Conformance || replayed.Errors != checked.UncheckedEvents || replayed.Cases != checked.Cases ||
 			status != cli.ExitFailed && (replayed.Timeouts != checked.Timeouts || !slices.Equal(replayed.Rules, checked.Rules)) {
 			rt.Fatalf("replay: %+v\nlog check: %+v", replayed, checked)
@@ -112,7 +120,7 @@ func TestLogCheckAgreesWithReplay(t *testing.T) {
 			rt.Fatalf("log check finds\n%s\nthe cluster has\n%s", strings.Join(found, "\n"), strings.Join(stored, "\n"))
 		}
 		// The later events of a case help to adopt it, and a model that has learned the whole log judges its beginning differently.
-		if status == cli.ExitFailed || strings.Contains(flags, "--adopt") || !strings.Contains(text, "model: specification") {
+		if status == cli.ExitFailed || strings.Contains(flags, "--adopt") || learns {
 			return
 		}
 		end := rapid.SampledFrom(rows).Draw(rt, "last row of the first export").hour

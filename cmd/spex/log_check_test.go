@@ -141,7 +141,7 @@ func TestExportsAreReadByTheirSpecification(t *testing.T) {
 			s := session{t, sh}
 			sh.stdin = logText(e.log)
 			check := fmt.Sprintf("log check - loan%s.yaml --out found.csv -o json %s", e.spec, e.flags)
-			replay := fmt.Sprintf("replay - --spec loan%s --prefix %d/ --concurrency 4 --fail-on-deviation -o json %s", e.spec, i, e.flags)
+			replay := fmt.Sprintf("replay - --spec loan%s --prefix %d/ --concurrency 4 -o json %s", e.spec, i, e.flags)
 			list := fmt.Sprintf(`instance list -o json --where 'id.startsWith("%d/")'`, i)
 			if strings.HasPrefix(e.want, "--") {
 				s.says(check, cli.ExitUsage, strings.Fields(e.want)...)
@@ -227,9 +227,9 @@ rules:
 	s.write("log.csv", logText("case,status,time,amount,limit|fine,review,@1,,9|fine,approved,@2,,|fine,funded,@5,9,|much,review,@1,,9|much,approved,@2,,|much,funded,@3,10,"+
 		"|late,review,@1,,|late,approved,@2,,|idle,draft,@1,,|vague,review,@1,,9|vague,approved,@2,,|vague,funded,@3,n/a,|open,review,@20,,"))
 	s.says("log check log.csv loan.yaml", 1, "2 of 6 instances conform", `rule "within-limit" is broken 1 1 much, line 7`, "10 <= 9 is false", `rule "funded-soon" is overdue 1 1 late, line 9`,
-		`timeout in state "draft" 1 1 idle, line 10`, "NOT CHECKED COUNT INSTANCES EXAMPLE rule within-limit: unchecked 1 1 vague, line 13", "3 deviating, 1 not fully checked", "until 2015-03-01 20:00")
+		`timeout in state "draft" 1 1 idle, line 10`, "NOT CHECKED COUNT INSTANCES EXAMPLE ID rule within-limit: unchecked 1 1 vague, line 13", "3 deviating, 1 not fully checked", "until 2015-03-01 20:00")
 	s.says("log check log.csv loan.yaml --until 2015-03-03", 1, `timeout in state "review" 1 1 open, line 14`)
-	s.says("log check log.csv loan.yaml --where case=vague", 0, "0 of 1 instance conforms", "1 not fully checked")
+	s.says("log check log.csv loan.yaml --where case=vague", 1, "0 of 1 instance conforms", "1 not fully checked")
 	s.says("log check log.csv loan.yaml --where case=idle --until 2015-03-03", 1, `timeout in state "draft"`)
 	s.write("loan.yaml", "name: loan\n"+loanSpecs[""]+"timeouts: {draft: 5h}\non_error: {transition_timeout: accept}\n")
 	s.says("log check log.csv loan.yaml", 0, `timeout in state "draft"`)

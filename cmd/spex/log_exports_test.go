@@ -45,14 +45,14 @@ func TestRivalTimes(t *testing.T) {
 		write := func(returned string) {
 			s.write("log", tc.head+fmt.Sprintf(tc.row+"\n"+tc.row+"\n", "charge", "2015-06-02T00:00:00Z", "2015-06-01T08:00:00Z", "return", "2015-06-02T00:00:01Z", returned))
 		}
-		const check = "log check log hire.yaml --fail-on-unchecked"
+		const check = "log check log hire.yaml"
 		write("2015-06-01T12:00:00Z")
 		s.says(check, 1, "0 of 1 instance", "NOT CHECKED", "--timestamp "+strconv.Quote(tc.chosen), "--timestamp "+strconv.Quote(tc.rival))
-		s.says("log check log hire.yaml -o json", 0, `"kind": "rival_column"`, `"incomplete_cases": 1`)
+		s.says("log check log hire.yaml -o json", 1, `"kind": "rival_column"`, `"incomplete_cases": 1`)
 		s.says(check+" --timestamp "+tc.chosen, 0)
 		s.says(check+" --timestamp "+tc.rival, 1, `"in-time" is overdue`, "!could be")
 		s.says("log info log", 0, "may also be the time")
-		s.says("replay log --spec hire --fail-on-unchecked --prefix "+name, 1, "1 instance not checked", "could be the time")
+		s.says("replay log --spec hire --prefix "+name, 1, "1 instance not checked", "could be the time")
 		write("2015-06-01T07:00:00Z")
 		s.says(check, 1, "could be the time")
 		write("2015-06-01T09:00:00Z")
@@ -63,7 +63,7 @@ func TestRivalTimes(t *testing.T) {
 a,charge,2015-06-01T23:00:00Z,2015-06-01,2015-07-02T08:00:00Z,2014-01-01T08:00:00Z
 a,return,2015-06-02T01:00:00Z,2015-06-02,2015-07-01T08:00:00Z,2014-01-01T08:00:00Z
 `)
-	s.says("log check log hire.yaml --fail-on-unchecked", 0)
+	s.says("log check log hire.yaml", 0)
 }
 
 func TestTheTimeOfACopyIsNoRival(t *testing.T) {
@@ -71,16 +71,16 @@ func TestTheTimeOfACopyIsNoRival(t *testing.T) {
 	const rows = "\na,charge,2015-06-01T23:00:00Z,2015-06-01T23:30:00Z\na,return,2015-06-02T01:00:00Z,2015-06-02T23:30:00Z\n"
 	for _, column := range []string{"_airbyte_emitted_at", "_sdc_batched_at", "LoadedAt", "ingestion_time", "etl_ts", "synced_at"} {
 		s.write("log", "order_id,action,created_at,"+column+rows)
-		s.says("log check log hire.yaml --fail-on-unchecked", 0, "!"+column)
+		s.says("log check log hire.yaml", 0, "!"+column)
 		s.says("log info log", 0, "!may also be the time")
 	}
 	s.write("log", "order_id,action,created_at,booked"+rows)
-	s.says("log check log hire.yaml --fail-on-unchecked", 1, "could be the time")
+	s.says("log check log hire.yaml", 1, "could be the time")
 }
 
 func TestRivalTimesInOtherForms(t *testing.T) {
 	s := hireSession(t, hireDeadline)
-	const check = "log check log hire.yaml --fail-on-unchecked "
+	const check = "log check log hire.yaml "
 	// A till has the date and the time of day apart, and the export adds its own time.
 	const both = "--timestamp \"Date\" --timestamp \"Time\""
 	s.write("log", `case,action,timestamp,Date,Time
@@ -108,7 +108,7 @@ a,return,2015-06-02T00:00:01Z,2015-06-01 12:00 PDT
 
 func TestRivalStates(t *testing.T) {
 	s := hireSession(t, "")
-	const check = "log check log hire.yaml --fail-on-unchecked "
+	const check = "log check log hire.yaml "
 	const raced = "\na,free,hired\na,free,back\n"
 	// Salesforce, ServiceNow and Odoo
 	for old, next := range map[string]string{"OldValue": "NewValue", "oldvalue": "newvalue", "old_value_char": "new_value_char"} {
@@ -134,7 +134,7 @@ func TestRivalStates(t *testing.T) {
 func TestZonesInRows(t *testing.T) {
 	long.InGate(t)
 	s := hireSession(t, hireDeadline)
-	const check = "log check log hire.yaml --fail-on-unchecked "
+	const check = "log check log hire.yaml "
 	for _, tc := range [][3]string{
 		{"Creation Date,TimeZone", "2015-03-29 01:00:00,CET", "2015-03-29 04:30:00,CEST"}, // Adyen
 		{"Date,Time,Time Zone", "2015-03-29,01:00:00,Paris", "2015-03-29,04:30:00,Paris"}, // Square
@@ -163,7 +163,7 @@ func TestZonesInRows(t *testing.T) {
 	s.says(check+"--zone-column tz --time-zone Asia/Kolkata", 0)
 	s.write("log", "case,action,time,tz\nb,charge,2015-06-01 08:00,UTC\na,charge,2015-06-01 08:00,Nepal Time\na,return,2015-06-01 09:00,UTC\n")
 	s.says(check, 1, "NOT CHECKED", `"Nepal Time"`, "1 of 2 instances")
-	s.says("replay log --spec hire --fail-on-unchecked", 1, "1 instance not checked", `"Nepal Time"`)
+	s.says("replay log --spec hire", 1, "1 instance not checked", `"Nepal Time"`)
 
 	writeMapping(s, "", "id: e.case, action: e.action, time: e.time")
 	for _, zone := range []string{".000 Europe/Rome", " Europe/Oslo", "[Europe/Paris]"} { // Trino, BigQuery, Temporal in JavaScript
@@ -187,12 +187,11 @@ func TestLimitThatCannotFail(t *testing.T) {
 	s.write("meant.yaml", hireSpec+fmt.Sprintf(rule, meant))
 	for _, amount := range []string{"-$30.00", "(30.00)", "30.00-"} { // Square, Excel's accounting format, SAP
 		s.write("log", "case,action,amount\na,charge,20.00\na,credit,"+amount+"\n")
-		s.says("log check log hire.yaml --fail-on-unchecked", 1, "NOT CHECKED", "rule covered: cannot fail", "negative", meant)
+		s.says("log check log hire.yaml", 1, "NOT CHECKED", `rule "covered" cannot fail`, "negative", meant)
 		s.says("log check log meant.yaml", 1, `"covered" is broken`, "!cannot")
 	}
-	s.says("replay log --spec hire", 0)
-	s.says("deviations --fail-on-deviation", 0, meant)
-	s.says("deviations --fail-on-unchecked", 1, "1 rule cannot fail")
+	s.says("replay log --spec hire", 1)
+	s.says("deviations --fail-on-deviation", 1, meant, "1 rule cannot fail")
 	s.write("log", "case,action,amount\nb,charge,20\nb,credit,5\n")
 	s.says("replay log --spec hire", 0)
 	s.says("deviations --fail-on-unchecked", 0)
@@ -223,14 +222,14 @@ func TestShippedLogs(t *testing.T) {
 		s.write("log", line("charge", "08")+line("return", "12"))
 		s.says("log check log hire.yaml", 1, `"in-time" is overdue`, "!could be")
 		s.says("log info log", 0, "2 records: 2 used")
-		s.says("ingest m.yaml", 0)
+		s.says("ingest m.yaml", 1, `"in-time" is overdue`)
 		s.says("instance get "+name, 0, "back", "2015-06-01")
 	}
 	s.write("log", `{"message":"{\"order_id\":\"a\",\"event\":\"charge\"}"}
 {"message":"listening"}
 {"message":"{\"order_id\":\"a\",\"ev"}`)
 	s.says("log check log hire.yaml", 3, "log:3", `in the field "message"`)
-	s.says("log check log hire.yaml --skip-bad-lines", 0, "1 used, 1 without an instance, 1 unreadable")
+	s.says("log check log hire.yaml --skip-bad-lines", 1, "1 used, 1 without an instance, 1 unreadable")
 
 	// A record that is an event keeps its own fields.
 	s.write("log", `{"order_id":"own","event":"charge","ts":"`+at+`","message":"{\"order_id\":\"quoted\",\"event\":\"return\"}"}`)
@@ -238,7 +237,7 @@ func TestShippedLogs(t *testing.T) {
 	s.says("ingest m.yaml --dry-run", 0, "own", "!quoted")
 
 	s.write("log", `{"Body":"{\"order_id\":9007199254740993,\"event\":\"charge\"}"}`+"\n"+`{"Body":"ping"}`) // SQS
-	s.says("log check log hire.yaml", 0)
+	s.says("log check log hire.yaml", 1)
 	s.says("log info log", 0, `JSON in "Body"`)
 	s.says("ingest m.yaml --dry-run", 0, "write parseJSON(e.Body).order_id")
 	writeMapping(s, "", `when: 'parseJSON(e.Body).event != ""', id: parseJSON(e.Body).order_id, action: parseJSON(e.Body).event, data: {x: parseJSON(e.Body).x}`)
@@ -288,12 +287,12 @@ func TestIdenticalLinesInWrappers(t *testing.T) {
 		writeMapping(s, "", step)
 		s.says("ingest m.yaml --dry-run", 0, "skip_duplicates")
 		writeMapping(s, "skip_duplicates: true", step)
-		s.says("ingest m.yaml --fail-on-deviation", 0, "1 already read")
+		s.says("ingest m.yaml", 0, "1 already read")
 
 		// Only the wrapper has a time, so these are two events.
 		s.write("log", twice(fmt.Sprintf(`{"case":%q,"action":"credit"}`, name)))
 		writeMapping(s, "skip_duplicates: true", "id: e.case, action: e.action, time: 'has(e.time) ? e.time : e.timestamp'")
-		s.says("ingest m.yaml --fail-on-deviation", 0, "!already read")
+		s.says("ingest m.yaml", 0, "!already read")
 	}
 }
 
@@ -318,7 +317,7 @@ func TestEqualLinesOfTwoReplicas(t *testing.T) {
 			s.says("ingest m.yaml", 0, "1 already read", "!forbidden")
 			write(2)
 			s.says("log check log hire.yaml --skip-duplicates", 1)
-			s.says("ingest m.yaml", 0, "1 forbidden")
+			s.says("ingest m.yaml", 1, "1 forbidden")
 		})
 	}
 }
@@ -359,7 +358,7 @@ func TestMinedExports(t *testing.T) {
 		s.says("spec discover log.csv --name mined --rules", 0, "-sum.credit", "!== meta.place", "--all-rules")
 		s.says("spec discover log.csv --name mined --all-rules", 0, "-sum.credit", "== meta.place", "!return has its")
 		s.says("spec discover log.csv --name mined --all-rules --out mined.yaml", 0)
-		s.says("log check log.csv mined.yaml --fail-on-unchecked", 0, "60 of 60 instances")
+		s.says("log check log.csv mined.yaml", 0, "60 of 60 instances")
 		if err := os.Remove("mined.yaml"); err != nil {
 			t.Fatal(err)
 		}
@@ -397,7 +396,7 @@ func TestIdenticalLines(t *testing.T) {
 	writeMapping(s, "", step)
 	s.says("ingest m.yaml --dry-run", 0, "skip_duplicates")
 	writeMapping(s, "skip_duplicates: true", step)
-	s.says("ingest m.yaml --fail-on-deviation", 0, "!identical")
+	s.says("ingest m.yaml", 0, "!identical")
 
 	s.write("log", "case,action,time,by\na,charge,2015-06-01,x\na,credit,2015-06-02,x\na,credit,2015-06-02,y\n")
 	s.says("log check log hire.yaml --skip-duplicates", 0, "in 4 steps", "!left out")
@@ -412,7 +411,7 @@ func TestNumbersAsIDs(t *testing.T) {
 		s.write("log", fmt.Sprintf(`{"case":%s,"action":"charge","time":1.4e+09}
 {"case":%s,"action":"return","time":1400000001}`, written, plain))
 		s.says("log check log hire.yaml", 0, "1 of 1 instance")
-		s.says("ingest m.yaml --fail-on-deviation", 0)
+		s.says("ingest m.yaml", 0)
 		s.says("instance get "+plain, 0, "back")
 	}
 	s.write("log", `{"case":1.5e+20,"action":"charge","time":1400000000}`)
@@ -479,11 +478,11 @@ func TestIngestAsksWhetherAPlaceholderIsEmpty(t *testing.T) {
 			s := hireSession(t, "data: {card: text}\nrules: [{name: with-card, action: charge, require: has(data.card)}]\n")
 			s.write("log", `{"id":"a","card":"NA"}`+"\n")
 			writeMapping(s, "", `id: e.id, action: '"charge"', data: {card: `+c.card+`}`)
-			s.says("ingest m.yaml --fail-on-deviation", 0, strings.ReplaceAll(c.advice, `"`, `\"`))
+			s.says("ingest m.yaml", 0, strings.ReplaceAll(c.advice, `"`, `\"`))
 
 			s.write("log", `{"id":"b","card":"NA"}`+"\n"+`{"id":"c","card":"visa"}`+"\n")
 			writeMapping(s, "", `id: e.id, action: '"charge"', data: {card: `+c.advice+`}`)
-			s.says("ingest m.yaml --fail-on-deviation", 1, "!is read as a text")
+			s.says("ingest m.yaml", 1, "!is read as a text")
 			s.says("instance get b", 0, "with-card")
 			s.says("instance get c", 0, "!with-card")
 		})
@@ -500,20 +499,20 @@ a,return,2015-06-02T00:00:01Z,2015-06-01T12:00:00Z
 	s.says(replay+" --prefix chosen --timestamp timestamp", 0)
 	s.says(gate, 0)
 	for range 2 {
-		s.says(replay, 0)
+		s.says(replay, 1)
 		s.says(gate, 1, "was guessed", "open 1 case", `--timestamp "occurred"`, "!lost records")
 	}
-	s.says("deviations --fail-on-deviation", 0)
-	s.says(replay+" --timestamp timestamp --fail-on-unchecked", 0)
+	s.says(replay+" --fail-on-unchecked=false", 0)
+	s.says(replay+" --timestamp timestamp", 0)
 	s.says(gate, 0)
 
-	s.says(replay+" --prefix next", 0)
-	s.says(replay+" --prefix next --timestamp none", 0)
+	s.says(replay+" --prefix next", 1)
+	s.says(replay+" --prefix next --timestamp none", 1)
 	s.write("other", "case,action,timestamp\nb,charge,2015-06-02T00:00:00Z\n")
-	s.says("replay other --spec hire --timestamp timestamp", 0)
-	s.says(replay+" --prefix next --timestamp occurred --fail-on-unchecked", 1, "checked: instances kept the times", "1 instance kept the times")
+	s.says("replay other --spec hire --timestamp timestamp", 1)
+	s.says(replay+" --prefix next --timestamp occurred", 1, "checked: 1 instance kept the times")
 	s.says(gate, 1, "was guessed", "open 1 case")
-	s.says(replay+" --prefix right --timestamp occurred", 0)
+	s.says(replay+" --prefix right --timestamp occurred", 1)
 	s.says(gate, 0, `"in-time" is overdue`, "!was guessed")
 }
 
@@ -526,11 +525,11 @@ func TestARivalAcrossTwoExports(t *testing.T) {
 b,charge,2015-06-01T13:20:00Z,2015-06-01T12:10:00Z
 b,return,2015-06-01T13:30:00Z,2015-06-01T12:20:00Z
 `)
-	s.says(replay+" --fail-on-unchecked", 1, "1 instance not checked", "may give another result", "replay all exports")
+	s.says(replay, 1, "1 instance not checked", "may give another result", "replay all exports")
 	s.says("deviations --summary -o json", 0, `was of \"a\"`)
-	s.says(replay+" --timestamp occurred --prefix part", 0)
+	s.says(replay+" --timestamp occurred --prefix part", 1)
 	s.says("deviations --fail-on-unchecked", 1, "was guessed")
-	s.says(replay+" --fail-on-unchecked --timestamp timestamp", 0)
+	s.says(replay+" --timestamp timestamp", 0)
 }
 
 func TestAContinuedCaseKeepsItsColumnOfTimes(t *testing.T) {
@@ -545,7 +544,7 @@ func TestAContinuedCaseKeepsItsColumnOfTimes(t *testing.T) {
 			s.says(replay, 0)
 			s.write("log", head+second)
 			s.says(replay+" --timestamp shipped", 3, `line 2 is stored with the time of the column "timestamp"`, `give --timestamp "timestamp"`)
-			s.says(replay+" --timestamp timestamp --fail-on-unchecked", 0, "had 1 step already")
+			s.says(replay+" --timestamp timestamp", 0, "had 1 step already")
 			s.says("deviations --fail-on-deviation", 0)
 		})
 	}
@@ -561,7 +560,7 @@ func TestAContinuedCaseKeepsItsColumnOfTimes(t *testing.T) {
 			s.write("log", head+charge)
 			s.says(replay, 0)
 			s.write("log", head+c.second)
-			s.says(replay+" --timestamp timestamp --fail-on-deviation"+c.options, 1, "!is stored with")
+			s.says(replay+" --timestamp timestamp"+c.options, 1, "!is stored with")
 			s.says("deviations", 0, "--[charge]->")
 		})
 	}

@@ -16,7 +16,7 @@ func TestLogsHaveInstancesAndSteps(t *testing.T) {
 		for command, status := range map[string]int{
 			"log check " + file + " sale.yaml":            1,
 			"log info " + file:                            0,
-			"replay " + file + " --spec sale":             0,
+			"replay " + file + " --spec sale":             1,
 			"spec discover " + file + " --name x --rules": 0,
 		} {
 			s.says(command, status, "instance")
@@ -45,7 +45,7 @@ func TestLogCheckCountsStepsAsTheClusterDoes(t *testing.T) {
 		s.write("log.csv", logText(c.log))
 		s.says("spec apply sale.yaml", 0)
 		s.says("log check log.csv sale.yaml", 1, c.step, c.count, "!1 step")
-		s.says("replay log.csv --spec sale", 0, c.count)
+		s.says("replay log.csv --spec sale", 1, c.count)
 	}
 }
 

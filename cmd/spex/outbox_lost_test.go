@@ -41,7 +41,7 @@ func TestCommandsShowLostCommits(t *testing.T) {
 		t.Fatal(list, err)
 	}
 	line := view.LostLines(list)[0]
-	d.says("deviations --fail-on-deviation", 0, `"outbox.till" lost commits `+line.Id+" open 2 instances")
+	d.says("deviations --fail-on-deviation", 1, `"outbox.till" lost commits `+line.Id+" open 2 instances")
 	d.says("deviations --fail-on-unchecked", 1, "2 instances with a lost commit")
 	d.says("deviations --summary", 0, "!source outbox.till")
 	d.says("instance list --where "+line.Where, 0, "=early", "lost commit", "!healthy")
@@ -84,8 +84,8 @@ func TestADrillListsTheLostCommitsOfItsTime(t *testing.T) {
 			}))
 			defer agent.Close()
 			d.write("token", strings.Repeat("t", 40))
-			const drill = "drill --no-load --token-file token --faults=kill --count=1 --hold=1ms --settle=1ms --fail-on-deviation --agent till="
-			d.says(drill+agent.URL+" -o "+output, 0, append(want, "!long-ago")...)
+			const drill = "drill --no-load --token-file token --faults=kill --count=1 --hold=1ms --settle=1ms --agent till="
+			d.says(drill+agent.URL+" -o "+output, 1, append(want, "!long-ago")...)
 		})
 	}
 }

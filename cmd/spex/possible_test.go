@@ -81,7 +81,7 @@ func TestCommandsShowPossibleDeviations(t *testing.T) {
 	id := p.GetId()
 	const bill, renew = "closed --[bill]-> closed", "closed --[renew]-> closed"
 
-	d.says("deviations --fail-on-deviation", 0, "NOT CHECKED: Change what you report WHAT ID STATE HOW MANY SPEC SINCE",
+	d.says("deviations --fail-on-deviation", 1, "NOT CHECKED: Change what you report WHAT ID STATE HOW MANY SPEC SINCE",
 		"possible deviation: "+bill+" "+id+" open 2 instances plan 20", p.GetRemedy(), renew, "2 possible deviations")
 	d.says("deviations --fail-on-unchecked", 1, "not everything was checked: 2 possible deviations")
 	d.says("deviations -o json", 0, "[]", "leaves out 2 possible deviations")
@@ -186,7 +186,7 @@ func TestADroppedStepOfTheGoClientMayBeSeveral(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.step("a", "close")
-	d.says("deviations --fail-on-deviation", 0, "1 possible deviation")
+	d.says("deviations --fail-on-deviation", 1, "1 possible deviation")
 }
 
 func TestADroppedStepIsNamedWithItsVersionAndSign(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 )
 
 // changedLog writes one case c-1 with the given activities, one each minute.
@@ -30,7 +31,7 @@ func TestReplayOfAChangedLog(t *testing.T) {
 	s := startServer(t)
 	sh := newShell(s)
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
-	sh.mustRun(t, cli.ExitOK, replayArgs(changedLog(t, "a0", "a2"))...)
+	sh.mustRun(t, cli.ExitNo, replayArgs(changedLog(t, "a0", "a2"))...)
 	grown := changedLog(t, "a0", "a1", "a2")
 
 	r := parseReplay(t, sh.mustRun(t, cli.ExitFailed, replayArgs(grown)...))
@@ -43,6 +44,9 @@ func TestReplayOfAChangedLog(t *testing.T) {
 		t.Errorf("stderr lacks %q:\n%s", want, sh.stderr.String())
 	}
 
+	user := session{t, sh}
+	user.says("deviations --summary -o json --fail-on-deviation", cli.ExitNo, "steps refused")
+	user.says("deviations mark fixed "+strings.Join(failingIDs(decodeOutput[view.VerdictJSON](user)), " "), cli.ExitOK)
 	if r := parseReplay(t, sh.mustRun(t, cli.ExitOK, replayArgs(grown, "--prefix", "new/")...)); r.OK != 3 {
 		t.Errorf("with a prefix: %+v", r)
 	}

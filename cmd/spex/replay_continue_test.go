@@ -102,7 +102,7 @@ func TestReplayContinuesCases(t *testing.T) {
 		}
 	})
 	t.Run("deadlines of cases that the next export lacks", func(t *testing.T) {
-		s, replay := session{t, sh}, "replay - --spec timed --concurrency 2 --prefix t/ --continue --fail-on-deviation"
+		s, replay := session{t, sh}, "replay - --spec timed --concurrency 2 --prefix t/ --continue"
 		s.write("timed.yaml", "name: timed\n"+loanSpecs[""]+"timeouts: {review: 20h}\n")
 		s.says("spec apply timed.yaml", 0)
 		sh.stdin = logText(actions + "idle,submit,@1|quick,submit,@2|recent,submit,@12")

@@ -35,7 +35,7 @@ func TestRulesOnRoadTrafficFines(t *testing.T) {
 	s := presentSession(t)
 	s.write("fine.yaml", s.sh.mustRun(t, 0, "spec", "discover", log, "--name", "fine")+fineRules)
 	s.says("spec apply fine.yaml", 0)
-	t.Log(s.sh.mustRun(t, 1, "replay", log, "--spec", "fine", "--fail-on-deviation"))
+	t.Log(s.sh.mustRun(t, 1, "replay", log, "--spec", "fine"))
 	var instances []instance.InstanceJSON
 	if err := json.Unmarshal([]byte(s.sh.mustRun(t, 0, "instance", "list", "-o", "json")), &instances); err != nil || len(instances) != 100 {
 		t.Fatalf("%d instances, %v", len(instances), err)

@@ -26,7 +26,7 @@ func writeLog(t *testing.T, cases, events int) (log, spec string) {
 	t.Helper()
 	var rows, yaml strings.Builder
 	rows.WriteString("case;activity;at\n")
-	yaml.WriteString("name: p\nmodel: learned\ntransitions:\n")
+	yaml.WriteString("name: p\ntransitions:\n")
 	for e := range events {
 		from := "start"
 		if e > 0 {
@@ -224,7 +224,12 @@ func TestReplayPendingVerdicts(t *testing.T) {
 	long.InGate(t)
 	log, yaml := writeLog(t, 3, 2)
 	sh := newShell(withFault(t, startServer(t), slowJudge(3)))
-	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
+	text, err := os.ReadFile(yaml)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sh.stdin = "model: learned\n" + string(text)
+	sh.mustRun(t, cli.ExitOK, "spec", "apply", "-")
 	sh.mustRun(t, cli.ExitOK, "instance", "init", "p", "teacher")
 	sh.mustRun(t, cli.ExitOK, "model", "seal", "p")
 	r := parseReplay(t, sh.mustRun(t, cli.ExitOK, replayArgs(log)...))
@@ -232,14 +237,14 @@ func TestReplayPendingVerdicts(t *testing.T) {
 		t.Errorf("summary %+v", r)
 	}
 	// The steps are new, which on_error accepts. They are not pending any more.
-	if r := parseReplay(t, sh.mustRun(t, cli.ExitOK, replayArgs(log, "--fail-on-deviation")...)); r.Events != 6 {
+	if r := parseReplay(t, sh.mustRun(t, cli.ExitOK, replayArgs(log)...)); r.Events != 6 {
 		t.Errorf("summary %+v", r)
 	}
 	// Each case begins with the second action, which is forbidden. The gate waits for these verdicts.
 	if err := os.WriteFile(log, []byte("case;activity;at\nw0;a1;2026-01-01T00:00:00Z\nw1;a1;2026-01-01T00:00:00Z\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r = parseReplay(t, sh.mustRun(t, cli.ExitNo, replayArgs(log, "--fail-on-deviation")...))
+	r = parseReplay(t, sh.mustRun(t, cli.ExitNo, replayArgs(log)...))
 	if r.Pending != 0 || r.Conformance.Forbidden != 2 || !strings.Contains(sh.stderr.String(), "1 deviation open or back") {
 		t.Errorf("summary %+v\n%s", r, sh.stderr.String())
 	}
@@ -261,8 +266,11 @@ func TestReplayAndIngestWarnIfTheyCannotReadTheDeviations(t *testing.T) {
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
 	for _, args := range [][]string{replayArgs(log), replayArgs(log, "-o", "table"), {"ingest", mapping, "-o", "json"}, {"ingest", mapping}} {
 		sh.stdin = `{"id": "ingested"}`
-		if sh.mustRun(t, cli.ExitOK, args...); strings.Count(sh.stderr.String(), "could not read the deviations of p") != 1 {
-			t.Errorf("%v says on stderr: %s", args, sh.stderr.String())
+		for gate, want := range map[string]int{"true": cli.ExitFailed, "false": cli.ExitOK} {
+			sh.mustRun(t, want, append(args, "--fail-on-deviation="+gate)...)
+			if strings.Count(sh.stderr.String(), "could not read the deviations of p") != 1 {
+				t.Errorf("%v says on stderr: %s", args, sh.stderr.String())
+			}
 		}
 	}
 }

@@ -43,7 +43,7 @@ func TestADeviationHasOneTitle(t *testing.T) {
 	ofRules := []string{brokenTitle, overdueTitle, `rule "small" is broken`, `timeout in state "unpaid"`}
 	titles := append([]string{"forbidden: unpaid changes to shipped"}, ofRules...)
 	s.says("log check log.csv sale.yaml", 1, titles...)
-	s.says("replay log.csv --spec sale", 0, titles...)
+	s.says("replay log.csv --spec sale", 1, titles...)
 	s.says("watch --from oldest --kind deviation,rule_broken,rule_overdue,timeout --limit 6", 0, titles...)
 	s.says("__complete deviations mark fixed ''", 0, titles...)
 	s.says("deviations", 0, titles...)
@@ -84,7 +84,7 @@ func TestADeviationHasOneTitle(t *testing.T) {
 	s.write("log.csv", logText("case,activity,from_state,to_state,time|b,__initialisation__,,shipped,@1|m,pay,unpaid,paid,@1|m,pay,unpaid,paid,@2"))
 	titles = []string{"forbidden: begins in shipped", "forbidden: paid --(missed steps)-> unpaid"}
 	s.says("log check log.csv sale.yaml --state to_state", 1, titles...)
-	s.says("replay log.csv --spec sale --state to_state", 0, titles...)
+	s.says("replay log.csv --spec sale --state to_state", 1, titles...)
 }
 
 func TestATitleCannotControlTheTerminal(t *testing.T) {
@@ -94,7 +94,8 @@ func TestATitleCannotControlTheTerminal(t *testing.T) {
 	s.says("spec apply sale.yaml", 0)
 	const title = `broken: Small\x1b[2J sums\u202e`
 	s.says("log check log.csv sale.yaml", 1, title)
-	for _, command := range []string{"replay log.csv --spec sale", "instance get a", "watch --from oldest --kind rule_broken --limit 1", "__complete deviations mark fixed ''"} {
+	s.says("replay log.csv --spec sale", 1, title, "!\x1b")
+	for _, command := range []string{"instance get a", "watch --from oldest --kind rule_broken --limit 1", "__complete deviations mark fixed ''"} {
 		s.says(command, 0, title, "!\x1b")
 	}
 }

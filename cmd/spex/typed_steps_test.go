@@ -88,7 +88,7 @@ func TestARefusedStepWithAnImpossibleTimeHasNone(t *testing.T) {
 	if _, err := c.Transition(t.Context(), "l", "return", "", client.WithRequestID("r"), impossible); err == nil {
 		t.Fatal("the step is not refused")
 	}
-	s.says("deviations --fail-on-deviation --spec loan", 0)
+	s.says("deviations --fail-on-deviation --spec loan", 1, "No deviations", "1 possible deviation; 1 step refused")
 	s.says("instance transition l return --request-id r --event-time 90m", 0)
 	s.says("deviations --fail-on-deviation --spec loan", 1, `"back" is overdue`)
 }

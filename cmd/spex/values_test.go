@@ -45,8 +45,8 @@ steps:
 			if c.broken != "" {
 				status, verdicts = 1, "1 ok, 1 forbidden"
 			}
-			s.says(strings.TrimSpace("log check rentals.jsonl rental.yaml --fail-on-unchecked "+c.flags), status, c.broken)
-			s.says("ingest m.yaml --fail-on-deviation --fail-on-unchecked", status, "checked "+verdicts, c.broken)
+			s.says(strings.TrimSpace("log check rentals.jsonl rental.yaml "+c.flags), status, c.broken)
+			s.says("ingest m.yaml", status, "checked "+verdicts, c.broken)
 		})
 	}
 	root.write("m.yaml", "name: m\nsource: {jsonl: {file: rentals.jsonl}}\nsteps: [{spec: rental, id: e.case, action: '\"retrun\"', data: {used: e.used}}]")

@@ -120,7 +120,7 @@ func (p *trip) backfill(begins bool) {
 	s := p.source(begins)
 	s.grow(lastHour)
 	var summary struct{ Effects map[string]int }
-	p.must(json.Unmarshal(p.spex("ingest", s.mapping(false, ""), "-o", "json"), &summary))
+	p.must(json.Unmarshal(p.spex("ingest", noGate, s.mapping(false, ""), "-o", "json"), &summary))
 	skipped := p.expect(lastHour, s.may)
 	// After a timeout, ingest sends a record again, and hears only that it was read.
 	unknown, resent := summary.Effects["unknown"], summary.Effects["already_read"]
@@ -133,9 +133,9 @@ func (p *trip) backfill(begins bool) {
 func (p *trip) repeat(told bool) {
 	s := p.source(true)
 	s.grow(10 + p.IntN(15))
-	p.spex("ingest", s.mapping(false, ""), fmt.Sprint("--more-follows=", told))
+	p.spex("ingest", noGate, s.mapping(false, ""), fmt.Sprint("--more-follows=", told))
 	s.grow(lastHour)
-	p.spex("ingest", s.mapping(false, ""))
+	p.spex("ingest", noGate, s.mapping(false, ""))
 	s.may.withdraw = !told
 	p.expect(lastHour, s.may)
 }
@@ -146,9 +146,9 @@ func (p *trip) mend() {
 	s.grow(lastHour)
 	all := s.entries
 	s.entries = slices.DeleteFunc(slices.Clone(all), func(string) bool { return p.oneIn(3) })
-	p.spex("ingest", s.mapping(false, ""))
+	p.spex("ingest", noGate, s.mapping(false, ""))
 	s.entries = all
-	p.spex("ingest", s.mapping(false, ""), "--read-again")
+	p.spex("ingest", noGate, s.mapping(false, ""), "--read-again")
 	p.expect(lastHour, s.may)
 }
 

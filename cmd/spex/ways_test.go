@@ -132,6 +132,9 @@ func (p *trip) spex(args ...string) []byte {
 	return out
 }
 
+// noGate is for the commands whose verdicts the oracle judges, one by one.
+const noGate = "--fail-on-deviation=false"
+
 // finds runs a command that must find a deviation.
 func (p *trip) finds(args ...string) {
 	p.Helper()
@@ -201,7 +204,7 @@ func (p *trip) adopt() {
 	checked := p.logCheck("--adopt")
 	p.apply()
 	for _, w := range p.workflows {
-		p.spex(append([]string{"replay", p.write("log.jsonl", jsonLines(0, lastHour, w)), "--spec", w.name, "--adopt", "--prefix", "replayed-"}, w.flags()...)...)
+		p.spex(append([]string{"replay", p.write("log.jsonl", jsonLines(0, lastHour, w)), noGate, "--spec", w.name, "--adopt", "--prefix", "replayed-"}, w.flags()...)...)
 	}
 	p.backfill(false)
 	stored := readOutcome(p.T, p.client)
@@ -220,7 +223,7 @@ func (p *trip) adopt() {
 func (p *trip) replay() {
 	p.apply()
 	for _, w := range p.workflows {
-		p.spex(append([]string{"replay", p.write("log.jsonl", jsonLines(0, lastHour, w)), "--spec", w.name}, w.flags()...)...)
+		p.spex(append([]string{"replay", p.write("log.jsonl", jsonLines(0, lastHour, w)), noGate, "--spec", w.name}, w.flags()...)...)
 	}
 	p.expect(lastHour, leeway{})
 }

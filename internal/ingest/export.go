@@ -17,6 +17,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -53,6 +54,8 @@ type Unchecked struct {
 	Place source.Place
 	// Spec is empty if it is not known. What is the same for all cases of a kind, such as "bad record".
 	Spec, What, Why string
+	// ListedAs is the kind or the reason of the entry that stands for it in the list of deviations, if there is one.
+	ListedAs string
 	// Held is set if the step was held. Only the cluster knows whether it still is.
 	Held bool
 }
@@ -151,10 +154,13 @@ func (e *Export) noteEffect(it *item, r *spexv1.StepResponse) {
 		return
 	case r.Held != nil:
 		u.What, u.Why, u.Held = "step that waits", "The log lacks the beginning or the cause that it waits for.", true
+		u.ListedAs = ledger.Held.String()
 	case r.Effect == client.EffectOutOfOrder:
 		u.What, u.Why = "step out of order", "Its position or its time does not fit the other steps of its instance."
+		u.ListedAs = ledger.OutOfOrder.String()
 	case r.Effect == client.EffectSkipped && it.step.Adopt:
 		u.What, u.Why = "step of an unknown instance", "Its action may lead to several states."
+		u.ListedAs = ledger.NeverBegun.String()
 	case r.Effect == client.EffectSkipped:
 		u.What, u.Why = "step of an unknown instance", "No record has begun its instance before, and the mapping does not adopt it."
 	default:

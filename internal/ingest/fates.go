@@ -53,7 +53,7 @@ func (p *Pipeline) countRecord(r *source.Record, requests []*spexv1.TransitionRe
 		e = p.entryOf(incomplete, r, detailWithheld)
 	case outcome.Doubt != nil:
 		e = p.doubtLocked(outcome.Doubt, mapping.PlaceOf(r), inputOf(p.Mapping, r.Place, r.Position))
-		p.Export.note(e.instance, Unchecked{Place: r.Place, Spec: e.spec, What: "unknown value", Why: e.detail})
+		p.Export.note(e.instance, Unchecked{Place: r.Place, Spec: e.spec, What: "unknown value", Why: e.detail, ListedAs: unknownValue.reason()})
 	case len(steps) > 0 || outcome.Elsewhere:
 		e = entry{fate: passed}
 	case outcome.Ignored:

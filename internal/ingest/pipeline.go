@@ -396,7 +396,7 @@ func (p *Pipeline) take(ctx context.Context, r *source.Record, stepsOf func(*map
 		if err := p.badRecord(mapping.PlaceOf(r), err); err != nil {
 			return err
 		}
-		p.Export.note(counted.instance, Unchecked{Place: r.Place, Spec: counted.spec, What: "bad record", Why: err.Error()})
+		p.Export.note(counted.instance, Unchecked{Place: r.Place, Spec: counted.spec, What: "bad record", Why: err.Error(), ListedAs: bad.reason()})
 	}
 	return p.pass(steps, r, p.mapper.Outcome.HasList)
 }

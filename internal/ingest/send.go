@@ -187,7 +187,7 @@ func (p *Pipeline) refused(it item, err error) {
 		p.fail(err)
 		return
 	}
-	p.Export.note(it.step.Id, Unchecked{Place: it.place, Spec: it.step.Spec, What: "refused step", Why: messageOf(err)})
+	p.Export.note(it.step.Id, Unchecked{Place: it.place, Spec: it.step.Spec, What: "refused step", Why: messageOf(err), ListedAs: refused.reason()})
 	p.mark.hurry()
 }
 

@@ -110,5 +110,5 @@ func (c *cluster) prepareIngest(ctx context.Context, namespace, specification, m
 	}
 	to := []string{"--addr", strings.Join(c.ports.client, ","), "--namespace", namespace, "-o", "json"}
 	_, err = c.run(ctx, c.binary, append([]string{"spec", "apply", "spec.yaml"}, to...)...)
-	return append([]string{"ingest", "mapping.yaml"}, to...), err
+	return append([]string{"ingest", "mapping.yaml", "--fail-on-deviation=false"}, to...), err
 }

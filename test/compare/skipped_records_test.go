@@ -72,11 +72,11 @@ func ingestLoans(b *testing.B, s *system, log string) float64 {
 	run("spec", "apply", "loan.yaml")
 	var own time.Duration
 	cost, err := c.count(b.Context(), skippedRecords, func() ([]time.Duration, error) {
-		own = run("ingest", "m.yaml")
+		own = run("ingest", "m.yaml", "--fail-on-deviation=false")
 		return []time.Duration{own}, nil
 	})
 	check(b, err)
-	run("deviations", "--fail-on-deviation")
+	run("deviations", "--fail-on-deviation", "--fail-on-unchecked=false")
 	return cost.servers + float64(own.Microseconds())/skippedRecords
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 )
@@ -46,9 +47,12 @@ func learnLoans(t *testing.T, s *servers, log eventLog, cases int) {
 		t.Fatal(err)
 	}
 	s.spex("spec", "apply", specFile)
-	s.spex(append([]string{"replay", log.path, "--spec", "loan", "--max-cases", fmt.Sprint(cases)}, log.columns()...)...)
+	s.spex(append([]string{"replay", log.path, "--spec", "loan", noGate, "--max-cases", fmt.Sprint(cases)}, log.columns()...)...)
 	s.spex("model", "seal", "loan")
 }
+
+// noGate makes a replay end with 0 if it has stored all steps, whatever their verdicts.
+const noGate = "--fail-on-deviation=false"
 
 // TestMainJob replays a log into the cluster. Another run of the same log changes nothing, and a
 // run that was killed can be repeated.
@@ -59,6 +63,8 @@ func TestMainJob(t *testing.T) {
 	learnLoans(t, s, log, 300)
 	c := s.dial()
 	replay := append([]string{"replay", log.path, "--spec", "loan", "-o", "json", "--skip-cases", "300"}, log.columns()...)
+	judged := slices.Clone(replay)
+	replay = append(replay, noGate)
 
 	first := decode[summary](t, s.spex(replay...))
 	if first.Cases != 100 || first.Errors != 0 || first.Pending != 0 {
@@ -87,9 +93,9 @@ func TestMainJob(t *testing.T) {
 	late.checkHistories(t, c, "half-")
 	s.awaitAgreement(30 * time.Second)
 
-	code := s.startSpex(append(replay, "--prefix", "fail-", "--fail-on-deviation")...).wait().code
+	code := s.startSpex(append(judged, "--prefix", "fail-")...).wait().code
 	if code != 1 {
-		t.Fatalf("--fail-on-deviation: exit status %d, want 1", code)
+		t.Fatalf("with the gate: exit status %d, want 1", code)
 	}
 }
 
@@ -113,7 +119,7 @@ func TestReplaySurvivesKill(t *testing.T) {
 			log := writeLog(t, s.dir, uint64(2000+round), 500, 50)
 			prefix := fmt.Sprintf("r%d-%s-", round, victim.what[4:8])
 			nd := victim.find()
-			run := s.startSpex(append([]string{"replay", log.path, "--spec", "loan", "-o", "json", "--concurrency", "32", "--prefix", prefix}, log.columns()...)...)
+			run := s.startSpex(append([]string{"replay", log.path, "--spec", "loan", noGate, "-o", "json", "--concurrency", "32", "--prefix", prefix}, log.columns()...)...)
 			// The time of the kill varies. Without a failure, the replay takes about a second.
 			wait(time.Duration(100+round*53%600) * time.Millisecond)
 			s.kill(nd)

@@ -66,7 +66,7 @@ func newReplays(s *servers) *replays {
 		t.Fatal(err)
 	}
 	s.spex("spec", "apply", file)
-	r := &replays{s: s, args: append([]string{"replay", "--spec", "process", "-o", "json", "--timeout", "1m"}, source...)}
+	r := &replays{s: s, args: append([]string{"replay", "--spec", "process", noGate, "-o", "json", "--timeout", "1m"}, source...)}
 	s.spex(append(r.args, "--max-cases", "1000")...)
 	s.spex("model", "seal", "process")
 	r.want = r.counts(r.start().wait())

@@ -1,12 +1,15 @@
 package logcheck
 
 import (
+	"slices"
 	"time"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -57,6 +60,10 @@ type Finding struct {
 	Title string
 	// RuleTitle is the first sentence of the description of the rule, or empty.
 	RuleTitle string
+	// ListedAs is the kind or the reason of the blind spot that stands for what was not checked, unless that is the one of its rule or of
+	// the possible deviation Possible.
+	ListedAs string
+	Possible *typesv1.PossibleDeviation
 	// Origin is the forbidden step that led the case astray, if this one is forbidden only for that.
 	Origin *model.Transition
 	// Tied is set if another order of events with equal times avoids the finding, and gives the case fewer.
@@ -272,11 +279,11 @@ func (res *Result) add(p *Plan, s *fsm.Checked) {
 	}
 	at := p.finding(s.Seq)
 	at.Step = model.Transition{From: s.From, Action: s.Action, To: s.State}
-	res.AddVerdict(at, s.Forbidden, s.Origin, s.Findings.List())
+	res.AddVerdict(at, s.Forbidden, s.Origin, s.Findings.List(), s.PossibleDeviations())
 }
 
 // AddVerdict adds the findings of the step that at describes. forbidden says why its transition is forbidden, or is empty.
-func (res *Result) AddVerdict(at Finding, forbidden string, origin *typesv1.Origin, findings []*typesv1.Finding) {
+func (res *Result) AddVerdict(at Finding, forbidden string, origin *typesv1.Origin, findings []*typesv1.Finding, doubts []*typesv1.PossibleDeviation) {
 	if forbidden != "" {
 		f := at
 		f.Kind, f.Reason = Forbidden, forbidden
@@ -293,6 +300,27 @@ func (res *Result) AddVerdict(at Finding, forbidden string, origin *typesv1.Orig
 		f.Kind, f.Rule, f.Reason = kindsOfReports[found.GetKind()], found.GetRule(), found.GetExplanation()
 		f.RuleTitle = found.GetRuleTitle()
 		f.Existing = found.GetExistingRows()
+		switch as := found.GetListedAs(); {
+		case f.Kind != Unchecked:
+		case f.Rule == "" || as == ledger.AsPossible:
+			f.Possible = res.possibleOf(f.Rule, doubts)
+		case as == ledger.AsAdoption || as == ledger.AsUnseen:
+			f.ListedAs = as
+		}
 		res.Findings = append(res.Findings, f)
 	}
+}
+
+// possibleOf returns the possible deviation of a rule, or of a transition if rule is empty. doubts has those that name the step. Since each
+// names only a few of its steps, an earlier finding may have to tell.
+func (res *Result) possibleOf(rule string, doubts []*typesv1.PossibleDeviation) *typesv1.PossibleDeviation {
+	if i := slices.IndexFunc(doubts, func(d *typesv1.PossibleDeviation) bool { return d.GetRule() == rule }); i >= 0 {
+		return doubts[i]
+	}
+	for _, f := range slices.Backward(res.Findings) {
+		if f.Possible != nil && f.Rule == rule {
+			return f.Possible
+		}
+	}
+	return possible.Unnamed(ledger.LacksStep)
 }

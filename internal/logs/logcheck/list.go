@@ -2,6 +2,7 @@ package logcheck
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -9,6 +10,8 @@ import (
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -55,20 +58,40 @@ func (s *Summary) keyOf(f *Finding) ledger.Key {
 	return k
 }
 
-// List returns the list of deviations that a cluster would have after the log, as far as its summary and its gates need it. Its
-// headline counts the events as steps, which is what programs expect.
-func (s *Summary) List() *spexv1.ListDeviationsResponse {
-	e := s.Events
-	return s.list(e.OK + e.Unchecked + e.New + e.Unclear + e.Forbidden)
+// StandsFor reports whether a blind spot stands for the findings of a group.
+func StandsFor(b *spexv1.BlindSpot, g *Group) bool {
+	switch f := &g.Example; {
+	case f.Possible != nil:
+		return b.GetId() == possible.KeyOf("", f.Spec, f.Possible).ID()
+	case b.GetSpec() != f.Spec && b.GetSpec() != "":
+		return false
+	case f.ListedAs != "":
+		return f.ListedAs == b.GetKind() || f.ListedAs == b.GetReason()
+	case f.Kind == Rivalled:
+		return b.GetKind() == triage.RivalColumn
+	default:
+		return f.Kind == Unchecked && b.GetKind() == triage.RuleUnchecked && b.GetRule() == f.Rule
+	}
 }
 
-// Headline sums up the list for people. It counts the beginnings too, as the numbers of steps in explanations do.
-func (s *Summary) Headline() string { return s.list(s.steps).GetSummary().GetHeadline() }
+// List returns the list of deviations that a cluster would have after the log, if the entries with some ids were marked as known. Its
+// headline counts the events as steps, which is what programs expect. forPeople is the same list with the beginnings counted too, as the
+// numbers of steps in explanations count them.
+func (s *Summary) List(known []string) (list, forPeople *spexv1.ListDeviationsResponse) {
+	e := s.Events
+	return s.list(e.OK+e.Unchecked+e.New+e.Unclear+e.Forbidden, known), s.list(s.steps, known)
+}
 
-func (s *Summary) list(steps int64) *spexv1.ListDeviationsResponse {
+func (s *Summary) list(steps int64, known []string) *spexv1.ListDeviationsResponse {
 	def, now := s.reading.def, time.Now()
+	mark := func(id string) *statev1.Decision {
+		if !slices.Contains(known, id) {
+			return nil
+		}
+		return &statev1.Decision{State: triage.Known, Time: now.UnixNano()}
+	}
 	f := triage.ListInput{
-		Specs:   map[string]triage.Spec{def.GetName(): {Versions: []*triage.Version{{Number: 1, Definition: def}}}},
+		Specs:   map[string]triage.Spec{def.GetName(): {Versions: []*triage.Version{{Number: 1, Definition: def}}, Decision: mark}},
 		Checked: []*spexv1.Checked{{Spec: def.GetName(), Steps: uint64(steps), Instances: uint64(s.Cases), LastStepTime: timestamppb.New(now)}},
 	}
 	if s.bare == s.Cases { // an adoption is no step
@@ -84,14 +107,25 @@ func (s *Summary) list(steps int64) *spexv1.ListDeviationsResponse {
 		}
 		f.Parts = append(f.Parts, d)
 	}
+	elsewhere := map[string]uint64{} // the unchecked findings of each rule that are not under its own blind spot
 	for _, g := range s.Groups {
-		if g.Example.Kind.Deviates() {
-			add(&g.Example, g.Findings)
-			left[g.Example.Kind] -= g.Findings + g.Consequences
-		} else if g.Example.Kind == Rivalled {
+		example, cases := &g.Example, uint64(g.Cases)
+		switch {
+		case example.Kind.Deviates():
+			add(example, g.Findings)
+			left[example.Kind] -= g.Findings + g.Consequences
+		case example.Kind == Rivalled:
+			f.BlindSpots = append(f.BlindSpots, &spexv1.BlindSpot{Kind: triage.RivalColumn, Spec: example.Spec, Count: cases, Total: uint64(s.Cases), Text: example.Reason})
+		case example.Possible != nil:
+			d := possible.InWords(example.Spec, example.Possible)
 			f.BlindSpots = append(f.BlindSpots, &spexv1.BlindSpot{
-				Kind: triage.RivalColumn, Spec: def.GetName(), Count: uint64(g.Cases), Total: uint64(s.Cases), Text: g.Example.Reason,
+				Kind: possible.OutcomeOf(d).String(), Spec: example.Spec, SpecVersion: 1, Id: d.Id, Total: cases, Possible: d,
+				Example: &spexv1.Occurrence{Time: timestamppb.New(now)},
 			})
+			elsewhere[example.Rule] += uint64(g.Findings)
+		case example.ListedAs != "":
+			f.BlindSpots = append(f.BlindSpots, &spexv1.BlindSpot{Kind: example.ListedAs, Spec: example.Spec, Rule: example.Rule, Count: cases})
+			elsewhere[example.Rule] += uint64(g.Findings)
 		}
 	}
 	for kind, n := range left {
@@ -108,7 +142,8 @@ func (s *Summary) list(steps int64) *spexv1.ListDeviationsResponse {
 		}
 		counted := s.ruleCounts[i]
 		c := &typesv1.RuleCounts{
-			Passed: counted.GetPassed(), Broken: found(Broken), Overdue: found(Overdue), Unchecked: found(Unchecked),
+			Passed: counted.GetPassed(), Broken: found(Broken), Overdue: found(Overdue),
+			Unchecked: found(Unchecked) + elsewhere[r.GetName()], ListedElsewhere: elsewhere[r.GetName()],
 			TowardLimit: counted.GetTowardLimit(), AwayFromLimit: counted.GetAwayFromLimit(),
 		}
 		f.Rules = append(f.Rules, &spexv1.RuleInfo{Spec: def.GetName(), SpecVersion: 1, Rule: r, Counts: c})

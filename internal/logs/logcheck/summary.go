@@ -12,6 +12,8 @@ import (
 	"github.com/spexio/spex/internal/model/picture"
 	"github.com/spexio/spex/internal/node/api/graph"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -44,13 +46,18 @@ type Summary struct {
 	bare    int64
 	reading *Reading
 	groups  map[groupKey]*Group
+	// ruleCases counts the cases of each rule and kind, whose findings may be in several groups.
+	ruleCases map[groupKey]caseCount
 	// traffic counts the transitions that the model has.
 	traffic map[model.Transition]uint64
 	// ruleCounts adds up what the judges have counted for each rule.
 	ruleCounts []*typesv1.RuleCounts
 }
 
-// Group has the findings of one kind about one transition, rule or state.
+// caseCount counts results. last is the number of the one that counted last.
+type caseCount struct{ n, last int64 }
+
+// Group has the findings of one kind about one transition, rule or state, for which one entry of the list stands.
 type Group struct {
 	// Example is the first finding that does not depend on the order of equal times, or else the first.
 	Example Finding
@@ -64,6 +71,8 @@ type groupKey struct {
 	kind               Kind
 	step               model.Transition
 	spec, rule, reason string
+	listedAs           string
+	possible           ledger.Key
 }
 
 func keyOf(f *Finding) groupKey {
@@ -82,9 +91,11 @@ func keyOf(f *Finding) groupKey {
 	return groupKey{kind: f.Kind, step: f.Step}
 }
 
-// NewSummary returns an empty summary. r is nil if the results come from a mapping: then the summary has no List, Headline or Draw.
+// NewSummary returns an empty summary. r is nil if the results come from a mapping: then the summary has no List or Draw.
 func NewSummary(r *Reading) *Summary {
-	return &Summary{Findings: map[Kind]int64{}, reading: r, groups: map[groupKey]*Group{}, traffic: map[model.Transition]uint64{}}
+	return &Summary{
+		Findings: map[Kind]int64{}, reading: r, groups: map[groupKey]*Group{}, ruleCases: map[groupKey]caseCount{}, traffic: map[model.Transition]uint64{},
+	}
 }
 
 func oneIf(b bool) int64 {
@@ -134,7 +145,13 @@ func (s *Summary) AddWithoutCase(res *Result) {
 func (s *Summary) addFinding(f *Finding) {
 	s.Findings[f.Kind]++
 	key := keyOf(f)
-	key.spec = f.Spec
+	key.spec, key.listedAs = f.Spec, f.ListedAs
+	if f.Possible != nil {
+		key.possible = possible.KeyOf("", f.Spec, f.Possible)
+	}
+	if ofRule := (groupKey{kind: f.Kind, spec: f.Spec, rule: f.Rule}); f.Rule != "" && s.ruleCases[ofRule].last != s.results {
+		s.ruleCases[ofRule] = caseCount{s.ruleCases[ofRule].n + 1, s.results}
+	}
 	g := s.groups[key]
 	noRoom := len(s.groups) >= maxGroups && f.Rule == "" && f.Kind != Rivalled
 	switch {
@@ -156,10 +173,7 @@ func (s *Summary) addFinding(f *Finding) {
 
 // CasesOf returns how many cases have a finding of a kind about a rule.
 func (s *Summary) CasesOf(kind Kind, spec, rule string) int64 {
-	if g := s.groups[groupKey{kind: kind, spec: spec, rule: rule}]; g != nil {
-		return g.Cases
-	}
-	return 0
+	return s.ruleCases[groupKey{kind: kind, spec: spec, rule: rule}].n
 }
 
 // Sort orders the groups, after the last result.

@@ -24,7 +24,7 @@ type Scope struct {
 	// Watched is set if the caller learns of its deviations from a watch. Decide then ignores the deviations in the lists.
 	Watched bool
 	// Source names a source that the caller has read itself. That it has just stopped hides nothing from the caller, and does not fail
-	// Gates.Deviation.
+	// the gate.
 	Source string
 	// Tests is set after a run of tests. A step that is still held is lost then, and a list may well have no steps.
 	Tests bool
@@ -174,7 +174,8 @@ func (s Scope) unchecked(list *spexv1.ListDeviationsResponse) (reasons Reasons) 
 
 // IsNote reports whether a blind spot is only shown, and does not fail the gate.
 func (s Scope) IsNote(b *spexv1.BlindSpot) bool {
-	return b.GetNote() && !s.Strict || slices.Contains(s.Notes, b.GetKind())
+	isOwnSource := b.GetKind() == SourceBehind && s.Source != "" && b.GetSource() == s.Source
+	return isOwnSource || b.GetNote() && !s.Strict || slices.Contains(s.Notes, b.GetKind())
 }
 
 // setNotes sets BlindSpot.Note in a response. Nothing has gone unchecked if a rule has had no case, or if one specification is quiet while

@@ -134,7 +134,10 @@ func blindSpotClauses(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses [
 	var kinds []string
 	of := map[string][]*spexv1.BlindSpot{}
 	for _, b := range spots {
-		if b.Possible != nil {
+		if b.Kind == Input {
+			clauses = append(clauses, b.Title)
+		}
+		if b.Possible != nil || b.Kind == Input {
 			continue
 		}
 		if of[b.Kind] = append(of[b.Kind], b); len(of[b.Kind]) == 1 && !(nothingChecked && b.Kind == NoSteps) {

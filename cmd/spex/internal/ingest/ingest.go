@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -30,7 +29,6 @@ import (
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/server/metrics"
 	"github.com/spexio/spex/internal/text/wording"
-	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/wire/capacity"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -38,6 +36,7 @@ import (
 type ingestOptions struct {
 	dryRun, moreFollows, readAgain bool
 	gates                          view.Gates
+	gateGiven                      bool
 	metricsListen                  string
 	log                            inputs.LogOptions
 	specs                          []string
@@ -51,7 +50,7 @@ const minCompareRate = 1000
 
 // NewCommand returns the command spex ingest.
 func NewCommand(a *cli.App) *cobra.Command {
-	var o ingestOptions
+	o := ingestOptions{gates: view.Gates(triage.WholeGate())}
 	cmd := &cobra.Command{
 		Use:   "ingest MAPPING",
 		Short: "Check a system by its database, topics or logs, without changing its code",
@@ -80,9 +79,12 @@ seconds after the first record, and at the end, it names the steps that have mat
 
 It runs until the input ends or it is interrupted. Then it takes up to five seconds to store
 what it has read; a second signal ends it at once. It prints a summary of this run, and the
-deviations of its specifications, also earlier ones. The exit status is 1 if a gate fails,
-and 3 after an error or if steps still wait to be stored. A bad record is an error only with
-on_bad_record: stop.
+deviations of its specifications, also earlier ones. The exit status is 3 after an error, or
+if steps still wait to be stored. A bad record is an error only with on_bad_record: stop.
+
+A run over files without follow, or over standard input, is judged. Its status is 1 for an
+open deviation of this input, for an open entry under NOT CHECKED, or if nothing was checked,
+and 3 if it is interrupted. Any other run is judged only if you give --fail-on-deviation.
 
 With --outbox there is no MAPPING: the rows of that table are steps, which services have
 inserted in their own transactions. The database is PostgreSQL, MySQL or MariaDB.
@@ -94,7 +96,10 @@ for the source postgres, and docs/outbox.md#run-the-relay for the outbox.
   spex ingest jobs.yaml --metrics-listen 127.0.0.1:7310
   spex ingest --outbox spex_outbox`,
 		Args: o.outbox.checkArguments,
-		RunE: func(c *cobra.Command, args []string) error { return runIngest(c.Context(), a, args, o) },
+		RunE: func(c *cobra.Command, args []string) error {
+			o.gateGiven = c.Flags().Changed("fail-on-deviation") || c.Flags().Changed("fail-on-unchecked")
+			return runIngest(c.Context(), a, args, o)
+		},
 	}
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "print the steps; ask no node, and confirm nothing to the source")
 	cmd.Flags().BoolVar(&o.moreFollows, "more-follows", false, "let deadlines wait at the end of the input, since another run will bring later records")
@@ -148,7 +153,7 @@ func (w overProgress) Write(line []byte) (int, error) {
 }
 
 func runIngest(ctx context.Context, a *cli.App, args []string, o ingestOptions) error {
-	if o.dryRun && o.gates.Any() {
+	if o.dryRun && o.gateGiven && o.gates.Any() {
 		return cli.Usagef("--dry-run judges nothing: leave out --fail-on-deviation and --fail-on-unchecked")
 	}
 	if !o.dryRun && len(o.specs) > 0 {
@@ -172,6 +177,10 @@ func runIngest(ctx context.Context, a *cli.App, args []string, o ingestOptions) 
 		return err
 	}
 	options.Comparing = o.comparing
+	ends := m.Source.Abilities().Ends
+	if !ends && !o.gateGiven { // to be stopped is how such a run ends
+		o.gates = view.Gates{}
+	}
 	if o.dryRun {
 		options.Look, options.DryRun = stepPrinter(a), true
 		if options.Specifications, err = readSpecs(a, m, o.specs); err != nil {
@@ -188,37 +197,52 @@ func runIngest(ctx context.Context, a *cli.App, args []string, o ingestOptions) 
 		options.SetWatermark, options.MoreFollows = c.SetWatermark, o.moreFollows
 		options.Relaying = c
 		var before view.Standing
-		if o.gates.Deviation {
+		if o.gates.Any() {
 			specs, _ := ingest.SpecsOf(ctx, c, m) // without an earlier list, all deviations count
 			before = view.ReadStanding(ctx, a, c, specs...)
 		}
 		counts, err := o.follow(ctx, a, options, args)
+		if err == nil && ctx.Err() != nil && ends && o.gates.Any() {
+			err = errors.New("interrupted before the end of the input, so the rest is not checked: run the command again")
+		}
 		if err != nil && counts.Records == 0 {
 			return err
 		}
 		summary, standing := ingestToJSON(m.Name, counts), o.gates.ReadStanding(ctx, a, c, counts.Specs...)
 		standing.Source = m.Name
+		if summary.Kept > 0 {
+			standing.NotChecked("kept", cli.Plural(summary.Kept, "instance")+" not judged anew",
+				"Give --read-again all records of an instance, oldest first. One with steps from a service stays as it is.")
+		}
+		var verdict error
+		if err == nil {
+			verdict = o.judge(summary, standing, before)
+		} else {
+			_ = standing.Fail("the input was not stored to its end") // err says more
+		}
 		summary.Specs = standing.JSON()
 		err = errors.Join(err, a.Emit(summary, func(w io.Writer, p cli.Painter) {
 			summary.draw(w, p)
 			standing.Draw(w, p)
 		}))
 		standing.Warn(a)
-		if err != nil {
-			return err
-		}
-		outOfOrder := uint64(summary.Effects["out_of_order"])
-		if summary.Effects["already_read"] > 0 { // an earlier run has stored a part of this input, so a retry must not pass
-			before, outOfOrder = view.Standing{}, max(outOfOrder, standing.Unchecked(triage.OutOfOrder))
-		}
-		if summary.Refused > 0 && !o.readAgain { // a second reading replaces steps, so the counts need not grow
-			standing.RefusedSince = &before
-		}
-		if standing.Knows(ledger.UnknownValue) {
-			summary.UnknownValues = 0 // a line without a mark still fails the gate of its list
-		}
-		return cmp.Or(summary.check(o.gates, outOfOrder), standing.Check(o.gates, before.Since()))
+		return cmp.Or(err, verdict)
 	})
+}
+
+// judge returns the error of a run that fails the gate. before is the standing at its start.
+func (o ingestOptions) judge(s ingestJSON, standing, before view.Standing) error {
+	unjudged := s.Refused + s.Waiting + s.Effects["unknown"] + s.Effects["forgotten"] + s.Effects["maybe_erased"] + s.Effects["maybe_repeated"]
+	if o.gates.Any() && s.Steps == unjudged {
+		return standing.Fail("nothing was checked: no record became a step")
+	}
+	if s.Effects["already_read"] > 0 { // an earlier run has stored a part of this input, so a retry must not pass
+		before = view.Standing{}
+	}
+	if s.Refused > 0 && !o.readAgain { // a second reading replaces steps, so the counts need not grow
+		standing.RefusedSince = &before
+	}
+	return standing.Check(o.gates, before.Since())
 }
 
 func (o ingestOptions) mapping(a *cli.App, args []string) (*mapping.Mapping, error) {
@@ -260,30 +284,6 @@ func readSpecs(a *cli.App, m *mapping.Mapping, files []string) (defs []*typesv1.
 		defs = append(defs, def)
 	}
 	return defs, nil
-}
-
-// check fails a gate for what never reached a history. A step that is out of order may hide any deviation, so it fails both.
-func (s ingestJSON) check(g view.Gates, outOfOrder uint64) error {
-	dropped := s.Refused + s.Effects["unknown"]
-	var missed tallies
-	for _, u := range s.uncheckedRecords() {
-		missed.count(u.count, u.before+"record", u.after)
-	}
-	missed.count(s.Refused, "step", "refused")
-	missed.count(s.Effects["unknown"], "step", "of unknown instances")
-	missed.count(int64(s.Gaps), "gap", "in the source")
-	missed.count(s.Misread, "amount", "that may have been misread")
-	missed.count(s.OtherMapping, "step", "read with another mapping")
-	missed.count(s.Kept, "instance", "not judged anew")
-	switch {
-	case g.Any() && outOfOrder > 0:
-		return cli.AnswerNo("not everything was checked: %s out of order", cli.Plural(outOfOrder, "step"))
-	case g.Any() && s.Steps == dropped+s.Waiting+s.Effects["forgotten"]+s.Effects["maybe_erased"]+s.Effects["maybe_repeated"]:
-		return cli.AnswerNo("nothing was checked: no record became a step")
-	case g.Unchecked && len(missed) > 0:
-		return cli.AnswerNo("not everything was checked: %s", strings.Join(missed, ", "))
-	}
-	return nil
 }
 
 // RunPipeline runs a mapping, with a listener for monitors unless listen is empty.

@@ -20,6 +20,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/sys/safefile"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
@@ -31,7 +32,8 @@ import (
 type logCheck struct {
 	stepFlags
 	out, picture string
-	unchecked    bool
+	gates        view.Gates
+	known        []string
 
 	definition *typesv1.Specification
 	reading    *logcheck.Reading
@@ -42,7 +44,7 @@ type logCheck struct {
 }
 
 func newLogCheckCommand(a *cli.App) *cobra.Command {
-	var c logCheck
+	c := logCheck{gates: view.Gates(triage.WholeGate())}
 	cmd := &cobra.Command{
 		Use:   "check LOG|MAPPING SPEC.yaml...",
 		Short: "Check an event log against a specification",
@@ -56,9 +58,10 @@ is in doubt; 'spex log info' shows how the file is read.
 --out writes every deviation, and what was not checked. It also says if another order of
 equal times avoids a deviation.
 
-The exit status is 1 if a step is forbidden, a rule is broken or overdue, or for a timeout
-that on_error does not accept. It is also 1 if there is no step to check. It is 2 if the file
-needs an option, and 3 if a file could not be read or an event could not be checked.
+The exit status is 1 for a deviation that on_error does not accept, for an entry under
+NOT CHECKED that has an id, or if there is no step to check. --known accepts entries by their
+ids, which are those of a cluster. The status is 2 if the file needs an option, and 3 if a
+file could not be read or an event could not be checked.
 
 The search for another order is bounded. It covers cases of up to 10,000 events, arranges
 up to 64 events of one time, and tries 8 more orders of a case for rules and deadlines.
@@ -97,7 +100,8 @@ before it, and reads states only with --state.
 		},
 	}
 	c.register(cmd)
-	cmd.Flags().BoolVar(&c.unchecked, "fail-on-unchecked", false, "exit with status 1 if a rule was unchecked, never ran or cannot fail, or if another column would change the result")
+	c.gates.Flags(cmd)
+	cmd.Flags().StringSliceVar(&c.known, "known", nil, "the `ids` of deviations and of entries under NOT CHECKED that are known, and do not fail")
 	cmd.Flags().StringVar(&c.out, "out", "", "CSV `file` with a row for each deviation, and for what was not checked")
 	cmd.Flags().StringVar(&c.picture, "draw", "", "SVG `file` with the graph, its traffic and the forbidden steps")
 	return cmd
@@ -128,7 +132,21 @@ func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) er
 		inputs.PrintLogNotes(a, log)
 		return asUsage(err)
 	}
-	out := c.logReport(path, log, summary)
+	list, forPeople := summary.List(c.known)
+	var unfinished error
+	if n := summary.Findings[logcheck.Refused]; n > 0 {
+		unfinished = fmt.Errorf("%s could not be checked to the end", cli.Plural(n, "instance"))
+	}
+	for _, l := range []*spexv1.ListDeviationsResponse{list, forPeople} {
+		c.addUnchecked(l, c.definition.GetName())
+		if unfinished != nil {
+			b := triage.InputSpot(c.definition.GetName(), "unfinished", unfinished.Error(), "Correct these events, or leave them out with --where.")
+			b.Id = "" // it is an error, which --known does not accept
+			triage.AddInput(l, b)
+		}
+	}
+	out := c.logReport(path, log, summary, list)
+	out.headline = forPeople.GetSummary().GetHeadline()
 	if err := a.Emit(out, out.draw); err != nil {
 		return err
 	}
@@ -141,7 +159,7 @@ func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) er
 			return fmt.Errorf("--draw: %w", err)
 		}
 	}
-	return c.outcome(summary)
+	return cmp.Or(unfinished, c.gate(a, summary, list))
 }
 
 // otherPictures are the extensions of the formats that people may expect of --draw.
@@ -290,21 +308,27 @@ func warnOfLabels(a *cli.App, s *spec.Specification) {
 	}
 }
 
-// outcome returns an error if the exit status must not be 0.
-func (c *logCheck) outcome(s *logcheck.Summary) error {
-	if n := s.Findings[logcheck.Refused]; n > 0 {
-		return fmt.Errorf("%s could not be checked to the end", cli.Plural(n, "instance"))
+// addUnchecked adds to a list what only the reader of the log knows to be unchecked.
+func (c *logCheck) addUnchecked(list *spexv1.ListDeviationsResponse, spec string) {
+	if b := c.clock.untimedSpot(spec); b != nil {
+		if b.Marks = []string{triage.Known}; slices.Contains(c.known, b.Id) {
+			b.State = triage.Known
+		}
+		triage.AddInput(list, b)
 	}
-	return c.gate(s, s.List())
 }
 
 // gate returns an error if the exit status must be 1.
-func (c *logCheck) gate(s *logcheck.Summary, list *spexv1.ListDeviationsResponse) error {
-	if list.GetSummary().GetFailing() > 0 && s.Deviating > 0 {
+func (c *logCheck) gate(a *cli.App, s *logcheck.Summary, list *spexv1.ListDeviationsResponse) error {
+	if ids := triage.Unmatched(c.known, list); len(ids) > 0 {
+		a.Notef("This run has nothing that can be known under --known %s.", strings.Join(ids, ","))
+	}
+	reasons := triage.Decide(triage.Gates(c.gates), triage.Scope{}, list)
+	switch {
+	case len(reasons) == 0:
+		return nil
+	case reasons[0].Deviation != nil && s.Deviating > 0:
 		return cli.AnswerNo("deviations in %d of %s", s.Deviating, cli.Plural(s.Cases, "instance"))
 	}
-	if c.unchecked && c.clock.wanted && c.clock.untimed > 0 && list.GetSummary().GetUncheckedGate() == "" {
-		return cli.AnswerNo("not everything was checked: %s without a time", cli.Plural(c.clock.untimed, "step"))
-	}
-	return view.Gates{Deviation: true, Unchecked: c.unchecked}.Check(list)
+	return cli.AnswerNo("%s", reasons.Text())
 }

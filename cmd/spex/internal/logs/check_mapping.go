@@ -33,8 +33,8 @@ import (
 
 const mappingHelp = `
 A first file that ends in .yaml or .yml is a mapping of 'spex ingest' for JSON Lines. Give a
-file for each of its specifications. The options are --out, --until, --fail-on-unchecked and
---number-ids. What differs with a mapping:
+file for each of its specifications. The options are --out, --until, --number-ids, --known and
+those of the gate. What differs with a mapping:
 
   - Its keys decide how records are read, and which instances are adopted.
   - The steps of an instance are sorted by their position if each has one, else by time.
@@ -43,8 +43,7 @@ file for each of its specifications. The options are --out, --until, --fail-on-u
     by less than 5 minutes.
   - Equal times keep the order of the lines. In two files, or in one that has no order, a
     fault that depends on their order is only a possible deviation, which is not_checked.
-  - A bad record or a skipped step is not_checked, and the check goes on. That fails only
-    --fail-on-unchecked, but a step that is out of order always gives the status 1.
+  - A bad record or a skipped step is not_checked, and the check goes on.
   - --out has two more columns, file and spec.
 `
 
@@ -69,7 +68,7 @@ func beginsWithMapping(args []string) bool {
 
 func (c *logCheck) runMapping(cmd *cobra.Command, a *cli.App, path string, specFiles []string) (err error) {
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed && !slices.Contains([]string{"fail-on-unchecked", "until", "number-ids", "out"}, f.Name) {
+		if f.Changed && !slices.Contains([]string{"fail-on-deviation", "fail-on-unchecked", "known", "until", "number-ids", "out"}, f.Name) {
 			err = cli.Usagef("--%s is for event logs, and %s is a mapping", f.Name, path)
 		}
 	})
@@ -142,11 +141,18 @@ func (m *mappingCheck) run(ctx context.Context, node suite.Node, dir string) err
 			m.clock.untimed += m.export.Untimed[def.GetName()]
 		}
 	}
-	list, err := suite.FinalList(ctx, m.app, m.client)
+	list, err := suite.FinalList(ctx, m.app, m.client, m.known)
 	if err != nil {
 		return err
 	}
 	triage.WithoutKind(list, triage.SourceBehind) // the source is behind only by the end of the log
+	for _, b := range list.GetBlindSpots() {
+		if b.GetKind() == triage.Learning {
+			m.app.Notef("%s has 'model: learned', so only the order of actions is checked.", b.GetSpec())
+		}
+	}
+	triage.WithoutKind(list, triage.Learning) // as without a mapping: the temporary model is never sealed
+	m.addUnchecked(list, "")
 	summary := logcheck.NewSummary(nil)
 	if err := m.writeOut(true, func(each func(*logcheck.Result) error) error { return m.find(ctx, list, summary, each) }); err != nil {
 		return err
@@ -156,7 +162,7 @@ func (m *mappingCheck) run(ctx context.Context, node suite.Node, dir string) err
 		return err
 	}
 	m.clock.note(m.app, "")
-	return cmp.Or(ingestcmd.CheckCounts(view.Gates{Deviation: true, Unchecked: m.unchecked}, counts), m.gate(summary, list))
+	return m.gate(m.app, summary, list)
 }
 
 func (m *mappingCheck) ingest(ctx context.Context, dir string) (ingest.Counts, error) {
@@ -216,7 +222,7 @@ func (m *mappingCheck) report(s *logcheck.Summary, list *spexv1.ListDeviationsRe
 	s.Events.Refused += counts.Refused + counts.Dropped() + counts.Effects[client.EffectSkipped]
 	out := m.newReport(s, list, cli.MapSlice(m.specs, (*spec.Specification).Proto)...)
 	out.File, out.headline, out.Notes = m.mapping.Source.JSONL.File, list.GetSummary().GetHeadline(), append(out.Notes, m.warnings...)
-	out.facts = [][2]string{{"read", ingestcmd.DescribeRecords(counts)}}
+	out.facts = append(out.facts, [2]string{"read", ingestcmd.DescribeRecords(counts)})
 	lines := eventlog.Counts{Unit: "record", Read: int(counts.Records), Used: int(counts.Records)}
 	for _, p := range []eventlog.Passed{
 		{Reason: eventlog.NoActivity, Count: int(counts.Unmatched + counts.UnknownValues)}, {Reason: eventlog.Bad, Count: int(counts.Bad)},
@@ -237,20 +243,9 @@ func (m *mappingCheck) report(s *logcheck.Summary, list *spexv1.ListDeviationsRe
 				kind = string(logcheck.Forbidden)
 			}
 			out.Findings = slices.Insert(out.Findings, 0, findingGroupJSON{
-				ID: d.GetId(), Spec: d.GetSpec(), Finding: kind, Rule: d.GetRule(),
+				ID: d.GetId(), Known: d.GetState() == triage.Known, Spec: d.GetSpec(), Finding: kind, Rule: d.GetRule(),
 				Count: int64(d.GetCount()), Cases: 1, Case: d.GetLastInstance(), Reason: d.GetExplanation(), caption: triage.Caption(d),
 			})
-		}
-	}
-	for _, b := range list.GetBlindSpots() {
-		switch kind := b.GetKind(); {
-		case shownByFindings(b), kind == triage.RuleCannotFail:
-		case kind == triage.Learning:
-			out.spots = append(out.spots, [2]string{b.GetSpec() + " has 'model: learned'", "Only the order of actions is checked."})
-		case kind == triage.NoSteps:
-			out.spots = append(out.spots, [2]string{b.GetSpec() + " has no step", ""})
-		default:
-			out.spots = append(out.spots, [2]string{b.GetTitle(), b.GetText()})
 		}
 	}
 	return out

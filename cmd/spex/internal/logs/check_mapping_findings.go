@@ -99,7 +99,9 @@ func notChecked(at logcheck.Finding, title, reason string) logcheck.Finding {
 // addUnchecked adds the records and steps of an instance that are in no history to a result.
 func addUnchecked(res *logcheck.Result, id string, list []ingest.Unchecked) {
 	for _, u := range list {
-		res.Findings = append(res.Findings, notChecked(findingAt(u.Place, u.Spec, id), u.What, u.Why))
+		f := notChecked(findingAt(u.Place, u.Spec, id), u.What, u.Why)
+		f.ListedAs = u.ListedAs
+		res.Findings = append(res.Findings, f)
 		if u.Held {
 			res.Events.Refused++
 		}
@@ -141,7 +143,7 @@ func addStep(res *logcheck.Result, at logcheck.Finding, step *spexv1.Step) {
 			return f.Kind == rules.Unchecked && (f.Rule == "" || f.ListedAs == ledger.AsPossible)
 		})
 	}
-	res.AddVerdict(at, forbidden, step.Origin, step.Findings)
+	res.AddVerdict(at, forbidden, step.Origin, step.Findings, nil)
 	isTimeout := func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout && !f.Withdrawn }
 	if step.TimedOut && !slices.ContainsFunc(step.Findings, isTimeout) {
 		f := at
@@ -149,12 +151,7 @@ func addStep(res *logcheck.Result, at logcheck.Finding, step *spexv1.Step) {
 		res.Findings = append(res.Findings, f)
 	}
 	for _, d := range step.PossibleDeviations {
+		at.Possible = d
 		res.Findings = append(res.Findings, notChecked(at, "possible deviation: "+d.Title, strings.TrimSpace(d.Explanation+" "+d.Why)))
 	}
-}
-
-// shownByFindings reports whether findings name the cases of a blind spot, each with its line.
-func shownByFindings(b *spexv1.BlindSpot) bool {
-	kinds := []string{triage.RuleUnchecked, triage.SourceLost, triage.Refused, triage.OutOfOrder, triage.NeverBegun, triage.Held}
-	return b.GetPossible() != nil || slices.Contains(kinds, b.GetKind())
 }

@@ -3,6 +3,7 @@ package logs
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
@@ -47,8 +48,8 @@ type LogCheckJSON struct {
 	// further line about the input.
 	headline string
 	facts    [][2]string
-	// spots has a title and a note for each thing that was not checked, and that no single case shows.
-	spots [][2]string
+	// spots has what was not checked, and what no single case shows.
+	spots []*spexv1.BlindSpot
 }
 
 // MappingCheckJSON has the fields that only the check of a mapping has.
@@ -82,7 +83,7 @@ type logReadingJSON struct {
 
 // findingGroupJSON counts the findings of one kind about one transition, rule or state. The fields from Transition on describe an example.
 type findingGroupJSON struct {
-	ID             string              `json:"id"`               // the id that the deviation has in a cluster; empty for what was not checked
+	ID             string              `json:"id"`               // the id of its entry, as in a cluster, for `--known`; empty if no entry stands for it
 	Finding        string              `json:"finding"`          // `forbidden`, `rule_broken`, `rule_overdue`, `timeout`, `rule_unchecked`, `rival_column` or `not_checked`; with a mapping also `lost`, for a held step that could not be applied
 	Rule           string              `json:"rule"`             // empty for transitions and timeouts
 	Count          int64               `json:"count"`            // the number of findings
@@ -96,6 +97,7 @@ type findingGroupJSON struct {
 	Reason         string              `json:"reason"`           // what is wrong with it
 
 	Spec      string `json:"spec"`                 // the name of its specification; empty if a bad record does not tell
+	Known     bool   `json:"known,omitempty"`      // whether `--known` has accepted it
 	File      string `json:"file,omitempty"`       // with a mapping, the file that has the line
 	RuleTitle string `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
 
@@ -130,30 +132,42 @@ func (c *logCheck) newReport(s *logcheck.Summary, list *spexv1.ListDeviationsRes
 			out.Notes = append(out.Notes, g.Example.Reason)
 		}
 	}
-	for _, b := range list.GetBlindSpots() {
-		if b.GetKind() == triage.RuleCannotFail {
-			out.Notes = append(out.Notes, b.GetText())
-			out.spots = append(out.spots, [2]string{fmt.Sprintf("rule %s: cannot fail", b.GetRule()), b.GetText()})
-		}
-	}
+	spots, shown := triage.AllBlindSpots(list), map[*spexv1.BlindSpot]bool{}
 	out.Findings = cli.MapSlice(s.Groups, func(g *logcheck.Group) findingGroupJSON {
-		f, caption := &g.Example, s.Caption(g)
+		f, caption, id := &g.Example, s.Caption(g), s.ID(g)
+		known := slices.ContainsFunc(list.GetList(), func(d *spexv1.DeviationInfo) bool { return d.GetId() == id && d.GetState() == triage.Known })
+		for _, b := range spots {
+			if logcheck.StandsFor(b, g) {
+				id, known, shown[b] = b.GetId(), b.GetState() == triage.Known, true
+			}
+		}
 		if len(specs) > 1 && f.Spec != "" {
 			caption = f.Spec + ": " + caption
 		}
 		return findingGroupJSON{
-			ID: s.ID(g), Finding: string(f.Kind), Rule: f.Rule, Count: g.Findings, Cases: g.Cases, DependsOnOrder: g.Tied, Consequences: g.Consequences,
+			ID: id, Known: known, Finding: string(f.Kind), Rule: f.Rule, Count: g.Findings, Cases: g.Cases, DependsOnOrder: g.Tied, Consequences: g.Consequences,
 			Transition: view.TransitionJSON{From: f.Step.From, Action: f.Step.Action, To: f.Step.To}, Case: f.Case, Line: f.Line, Time: view.JSONTime(f.Time), Reason: f.Reason,
 			Spec: f.Spec, File: f.File, RuleTitle: f.RuleTitle, caption: caption,
 		}
 	})
+	for _, b := range spots {
+		switch {
+		case b.GetNote():
+			out.facts = append(out.facts, [2]string{"note", b.GetSpec() + ": " + b.GetTitle()})
+		case !shown[b] && b.GetId() != "":
+			out.spots = append(out.spots, b)
+		}
+		if b.GetKind() == triage.RuleCannotFail {
+			out.Notes = append(out.Notes, b.GetText())
+		}
+	}
 	return out
 }
 
 // logReport returns the result for a log that is read directly.
-func (c *logCheck) logReport(path string, log *eventlog.Log, s *logcheck.Summary) LogCheckJSON {
-	out, columns, counts := c.newReport(s, s.List(), c.definition), log.Columns(), log.Counts()
-	out.File, out.SequenceColumn, out.Lines, out.headline = path, log.SequenceColumn(), linesToJSON(counts), s.Headline()
+func (c *logCheck) logReport(path string, log *eventlog.Log, s *logcheck.Summary, list *spexv1.ListDeviationsResponse) LogCheckJSON {
+	out, columns, counts := c.newReport(s, list, c.definition), log.Columns(), log.Counts()
+	out.File, out.SequenceColumn, out.Lines = path, log.SequenceColumn(), linesToJSON(counts)
 	out.Notes = append(log.Notes(), out.Notes...)
 	out.Reading = logReadingJSON{Mode: string(c.reading.Mode()), Case: columns.Case, Timestamp: columns.Timestamp}
 	out.Reading.Sequence = columns.Sequence
@@ -229,6 +243,13 @@ func (g findingGroupJSON) example(unit string) string {
 	return strings.TrimPrefix(g.Case+", "+place, ", ")
 }
 
+func idCell(id string, known bool) string {
+	if known {
+		return id + " known"
+	}
+	return id
+}
+
 // drawGroups writes the table of the deviations, or that of what was not checked. It returns how many findings had no room.
 func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit string) (hidden int64) {
 	const most = 20
@@ -236,13 +257,15 @@ func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit
 	if deviates {
 		heading, style = "DEVIATION", cli.Bad
 	}
-	t, shown := cli.NewTable(heading, "COUNT", "INSTANCES", "EXAMPLE"), 0
+	t, shown := cli.NewTable(heading, "COUNT", "INSTANCES", "EXAMPLE", "ID"), 0
 	t.Fit = p.Width
 	if !deviates {
-		for _, spot := range l.spots {
-			t.Row(cli.Cell{Text: spot[0], Style: style}, "", "", "")
-			if spot[1] != "" {
-				t.Note(spot[1])
+		for _, b := range l.spots {
+			t.Row(cli.Cell{Text: b.GetTitle(), Style: style}, "", "", "", idCell(b.GetId(), b.GetState() == triage.Known))
+			if b.GetKind() == triage.Input {
+				t.Note(b.GetAdvice())
+			} else {
+				t.Note(b.GetText())
 			}
 			shown++
 		}
@@ -255,7 +278,7 @@ func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit
 			hidden += g.Count + g.Consequences
 			continue
 		}
-		t.Row(cli.Cell{Text: g.caption, Style: style}, g.Count, g.Cases, g.example(unit))
+		t.Row(cli.Cell{Text: g.caption, Style: style}, g.Count, g.Cases, g.example(unit), idCell(g.ID, g.Known))
 		t.Note(g.Reason)
 		if g.Consequences > 0 {
 			t.Note(fmt.Sprintf("This led to %s.", cli.Plural(g.Consequences, "more forbidden step")))

@@ -45,7 +45,7 @@ type replayFlags struct {
 
 // NewReplayCommand returns the command spex replay.
 func NewReplayCommand(a *cli.App) *cobra.Command {
-	var f replayFlags
+	f := replayFlags{gates: view.Gates(triage.WholeGate())}
 	cmd := &cobra.Command{
 		Use:   "replay LOG",
 		Short: "Check the conformance of an event log, with each case as an instance",
@@ -54,6 +54,9 @@ each of its events a step. 'spex log check' gives the same results without a clu
 
 The summary counts the steps by conformance. It also has the timeouts, and for each rule
 the instances in which it was broken, overdue or unchecked.
+
+The exit status is 1 for a deviation of this log that is not marked as known, for an open
+entry under NOT CHECKED, or if the log has no step. It is 3 if a step was not recorded.
 ` + stepsHelp + ` After the replay, only transition_timeout also passes
 by the clock of the cluster. To import instances that programs will continue, give --live:
 all their deadlines then pass by that clock, at once if they are in the past.
@@ -186,6 +189,8 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 	}
 	timed := r.clock.wanted && logcheck.HasTimeouts(r.definition)
 	standing := f.gates.ReadStanding(ctx, a, r.client, f.spec)
+	r.addUnchecked(standing, out)
+	verdict := r.judge(f.gates, standing, out)
 	out.Specs, out.Notes = standing.JSON(), log.Notes()
 	if err := a.Emit(out, func(w io.Writer, p cli.Painter) {
 		drawReplay(w, p, out, f.spec, timed)
@@ -204,26 +209,40 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 	r.clock.note(a, " For instances that go on, replay with --live.")
 	r.values.warn(a, log, f.log, r.definition)
 	r.noteCases(a)
-	older := cli.Plural(r.unjudged, "instance") + " of an earlier replay kept another version of the specification, which lacks rules or timeouts: replay with another --prefix"
-	if r.unjudged > 0 && !f.gates.Any() {
-		a.Warnf("%s", older)
-	}
 	if n := r.initDeviations.Load(); n > 0 {
 		a.Warnf("%s deviated too; beginnings are not among the steps in the log", cli.Plural(n, "beginning"))
 	}
+	return verdict
+}
+
+// addUnchecked adds to a standing what only the replay knows to be unchecked.
+func (r *replayer) addUnchecked(standing view.Standing, out ReplayJSON) {
+	add := func(n int64, reason, unit, what, advice string) {
+		if n > 0 {
+			standing.NotChecked(reason, cli.Plural(n, unit)+" "+what, advice)
+		}
+	}
+	add(out.Conformance.Pending, "pending", "step", "of the log not judged yet",
+		"Run the command again, or with another --prefix if the results are no longer kept.")
+	add(r.unjudged, "older_version", "instance", "of an earlier replay kept another version of the specification",
+		"That version lacks rules or timeouts: replay with another --prefix.")
+	if r.reading.ReadsTimes() {
+		add(r.doubts.retimed.Load(), "retimed", "instance", "kept the times of an earlier replay", "To check the times of this log, replay with another --prefix.")
+	}
+	if b := r.clock.untimedSpot(r.spec); b != nil {
+		standing.NotChecked(b.Reason, b.Title, b.Advice)
+	}
+}
+
+// judge returns an error if the exit status must not be 0.
+func (r *replayer) judge(gates view.Gates, standing view.Standing, out ReplayJSON) error {
 	switch {
 	case out.Errors > 0:
-		return fmt.Errorf("%s not recorded", cli.Plural(out.Errors, "step"))
-	case f.gates.Any() && out.Conformance.Pending > 0:
-		return cli.AnswerNo("%s not judged yet: run the command again, or with another --prefix if the results are no longer kept", cli.Plural(out.Conformance.Pending, "step"))
-	case f.gates.Unchecked && len(r.doubts.rivalled) > 0:
-		return cli.AnswerNo("not everything was checked: another column would change the result")
-	case f.gates.Unchecked && r.reading.ReadsTimes() && r.doubts.retimed.Load() > 0:
-		return cli.AnswerNo("not everything was checked: instances kept the times of an earlier replay")
-	case f.gates.Any() && r.unjudged > 0:
-		return cli.AnswerNo("%s", older)
-	case f.gates.Any() && out.Cases == r.bare.Load() && out.Timeouts == 0:
-		return cli.AnswerNo("nothing was checked: the log has no step")
+		why := cli.Plural(out.Errors, "step") + " not recorded"
+		_ = standing.Fail(why) // the status is that of an error
+		return errors.New(why)
+	case gates.Any() && out.Cases == r.bare.Load() && out.Timeouts == 0:
+		return standing.Fail("nothing was checked: the log has no step")
 	}
 	own := func(d *spexv1.DeviationInfo) bool {
 		switch {
@@ -238,12 +257,12 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 		}
 		return d.GetKind() != triage.Lost && out.Conformance.Unclear+out.Conformance.Forbidden+r.initDeviations.Load() > 0
 	}
-	if err := standing.Check(f.gates, own); err != nil {
+	if err := standing.Check(gates, own); err != nil {
 		return err
 	}
 	// The steps of a log that is replayed again are not stored again, so they bring nothing back.
-	if d := standing.Fixed(own); d != nil && f.gates.Deviation && r.gone.Load() == 0 {
-		return cli.AnswerNo("the log has deviations of the kind of %s, which is marked as fixed", d.GetId())
+	if d := standing.Fixed(own); d != nil && gates.Deviation && r.gone.Load() == 0 {
+		return standing.Fail(fmt.Sprintf("the log has deviations of the kind of %s, which is marked as fixed", d.GetId()))
 	}
 	return nil
 }

@@ -19,6 +19,11 @@ func (c *caseRun) begin(ctx context.Context) (known bool, err error) {
 		return errors.Is(err, client.ErrRequestIDReused) || errors.Is(err, client.ErrInstanceInUse), err
 	}
 	c.incarnation, c.state = resp.GetIncarnation(), resp.GetState()
+	if resp.GetDuplicate() { // steps under the ids of a deleted instance would be refused, and stay listed as not checked
+		if got, err := c.replayer.client.Get(ctx, c.ID); err == nil && got.GetInstance().GetIncarnation() != c.incarnation {
+			return false, errOtherIncarnation
+		}
+	}
 	if resp.GetSeq() == 1 && (&client.Event{Response: resp}).Deviates() {
 		c.tally.initDeviations++
 	}

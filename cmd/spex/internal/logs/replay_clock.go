@@ -9,6 +9,8 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/report/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // logClock makes the times of a log decide about deadlines, in place of the clock of the cluster.
@@ -70,6 +72,15 @@ func (c *logClock) see(one eventlog.Case, first bool) error {
 	return nil
 }
 
+// untimedSpot returns the entry for the steps whose deadlines cannot be checked, or nil if there are none.
+func (c *logClock) untimedSpot(spec string) *spexv1.BlindSpot {
+	if !c.wanted || c.untimed == 0 {
+		return nil
+	}
+	advice := "Deadlines need times: they are missing in the log, or " + cmp.Or(c.timesHint, "--timestamp has to name their column") + "."
+	return triage.InputSpot(spec, "untimed", cli.Plural(c.untimed, "step")+" without a time", advice)
+}
+
 // note says how far deadlines were checked. more follows the sentence about the end of the log.
 func (c *logClock) note(a *cli.App, more string) {
 	if !c.wanted {
@@ -85,9 +96,5 @@ func (c *logClock) note(a *cli.App, more string) {
 	default:
 		a.Warnf("the end of the log was not known when its first instances were checked, as with XES from a pipe: to check all deadlines, run the command again with --until %s",
 			latest.UTC().Format(time.RFC3339Nano))
-	}
-	if c.untimed > 0 {
-		a.Warnf("deadlines were not checked for %s: times are missing in the log, or %s", cli.Plural(c.untimed, "step"),
-			cmp.Or(c.timesHint, "--timestamp has to name their column"))
 	}
 }

@@ -65,16 +65,15 @@ the newest instances, and what they have in common or what to do about them.
 The text leaves out what is fixed, unless --state asks for it; JSON has it.
 'spex deviations mark' sets the state, and 'spex deviations instances' lists what needs repair.
 
---fail-on-deviation fails for a deviation that is open or back, unless the on_error of its
-specification accepts it. It also fails if nothing was checked, or if a source is not read.
---fail-on-unchecked fails for a possible deviation, and for anything else that was not checked,
-unless that is known or fixed.
---search, --owner, --unassigned, --state, --unreviewed and --limit change neither. In JSON, they
-and --kind select only deviations.
+--fail-on-deviation makes the list a gate. It fails for every entry that is open or back, also
+under NOT CHECKED, and if nothing was checked. It does not fail for a note, or for a deviation
+that the on_error of its specification accepts. With --fail-on-unchecked=false, the entries
+under NOT CHECKED fail only if they may hide any deviation, like a source that is not read.
+--search, --owner, --unassigned, --state, --unreviewed and --limit do not change the gate. In
+JSON, they and --kind select only deviations.
 
 --since and --until select by when Spex received a step. A deviation's count still covers all
-time. Without --since, an entry under NOT CHECKED can count as fixed once its instances have
-finished or are gone. So give --since in a test, which must see all that was unchecked.
+time.
 
 --summary says why steps and records were ignored:
 
@@ -88,7 +87,7 @@ finished or are gone. So give --since in a test, which must see all that was unc
 		Example: `  spex deviations
   spex deviations --state open,back --kind rule_broken --since 24h
   spex deviations --search refund --owner payments --sort last
-  spex deviations --spec order --fail-on-deviation --fail-on-unchecked
+  spex deviations --spec order --fail-on-deviation
   spex deviations 3f2a91c07e`,
 		Args: cli.RangeArgs(0, "DEVIATION"),
 		RunE: func(cmd *cobra.Command, ids []string) error {

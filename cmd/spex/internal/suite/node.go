@@ -130,20 +130,25 @@ func (n Node) readNamespace(ctx context.Context, a *cli.App, known []string) (st
 			s.open[key] = append(s.open[key], in.GetId())
 		}
 	}
-	s.list, err = FinalList(ctx, a, c)
-	mark := triage.KnownRequest(s.list, known, "--known")
-	if err != nil || mark == nil {
-		return s, err
-	}
-	if _, err := c.MarkDeviations(ctx, mark); err != nil {
-		return s, err
-	}
-	s.list, err = FinalList(ctx, a, c)
+	s.list, err = FinalList(ctx, a, c, known)
 	return s, err
 }
 
-// FinalList returns the deviations of a node to which no more steps come, once no verdict is pending.
-func FinalList(ctx context.Context, a *cli.App, c *client.Client) (*spexv1.ListDeviationsResponse, error) {
+// FinalList returns the deviations of a node to which no more steps come. It marks the ids of --known first.
+func FinalList(ctx context.Context, a *cli.App, c *client.Client, known []string) (*spexv1.ListDeviationsResponse, error) {
+	list, err := judgedList(ctx, a, c)
+	mark := triage.KnownRequest(list, known, "--known")
+	if err != nil || mark == nil {
+		return list, err
+	}
+	if _, err := c.MarkDeviations(ctx, mark); err != nil {
+		return nil, err
+	}
+	return judgedList(ctx, a, c)
+}
+
+// judgedList returns the deviations once no verdict is pending.
+func judgedList(ctx context.Context, a *cli.App, c *client.Client) (*spexv1.ListDeviationsResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	req := &spexv1.ListDeviationsRequest{WithDue: true, WithEnded: true, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST}

@@ -2,6 +2,7 @@ package view
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -13,7 +14,6 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/report/triage"
-	"github.com/spexio/spex/internal/verdict/ledger"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -142,28 +142,23 @@ func (s Standing) Since() func(*spexv1.DeviationInfo) bool {
 	}
 }
 
-// Unchecked adds up the counts of one kind of blind spot.
-func (s Standing) Unchecked(kind string) (n uint64) {
-	for _, resp := range s.lists {
-		for _, b := range resp.GetBlindSpots() {
-			if b.GetKind() == kind {
-				n += b.GetCount()
-			}
-		}
+// NotChecked adds an entry under NOT CHECKED that only the command knows of. It has no id, since the cluster could not mark it.
+func (s Standing) NotChecked(reason, title, advice string) {
+	if len(s.lists) > 0 {
+		b := triage.InputSpot(s.specs[0], reason, title, advice)
+		b.Id = ""
+		triage.AddInput(s.lists[0], b)
 	}
-	return n
 }
 
-// Knows reports whether a line about the records of Source with an outcome is marked as known.
-func (s Standing) Knows(outcome ledger.Outcome) bool {
+// Fail returns the answer "no" for a reason that is no entry of a list, and lets the summaries of the lists say it too.
+func (s Standing) Fail(why string) error {
 	for _, resp := range s.lists {
-		for _, b := range resp.GetMarkedBlindSpots() {
-			if b.GetSource() == s.Source && b.GetReason() == outcome.String() && b.GetState() == triage.Known {
-				return true
-			}
+		if sum := resp.GetSummary(); sum.GetGate() == "" {
+			sum.Gate, sum.Headline = why, sum.Headline+"; in this run, "+why
 		}
 	}
-	return false
+	return cli.AnswerNo("%s", why)
 }
 
 // JSON returns the lists that could be read.
@@ -230,7 +225,7 @@ func (s Standing) Check(g Gates, own func(*spexv1.DeviationInfo) bool) error {
 	certain := slices.ContainsFunc(reasons, func(r triage.Reason) bool { return r.Deviation != nil || r.BlindSpot != nil })
 	switch {
 	case g.Any() && s.err != nil && !certain:
-		return s.err
+		return errors.New("the run cannot be judged without the list of deviations: to only store its steps, give --fail-on-deviation=false") // Warn says why
 	case len(reasons) == 0:
 		return nil
 	case len(s.lists) > 1 && reasons[0].List != triage.AllLists:

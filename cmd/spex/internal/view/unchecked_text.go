@@ -80,7 +80,7 @@ func blindSpotNotes(b *spexv1.BlindSpot, style ListStyle) []string {
 		return []string{decision}
 	}
 	hasNoPage := style.Final || b.GetId() == "" // the oldest servers give a blind spot no id
-	if hasNoPage {
+	if hasNoPage && b.GetKind() != triage.Input {
 		return append(BlindSpotDetails(b), b.GetAdvice(), decision)
 	}
 	return []string{triage.Evidence(b), b.GetAdvice(), decision}
