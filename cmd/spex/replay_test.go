@@ -264,7 +264,7 @@ func TestReplayAndIngestWarnIfTheyCannotReadTheDeviations(t *testing.T) {
 		return serve()
 	}))
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
-	for _, args := range [][]string{replayArgs(log), replayArgs(log, "-o", "table"), {"ingest", mapping, "-o", "json"}, {"ingest", mapping}} {
+	for _, args := range [][]string{replayArgs(log), {"replay", log, "--spec", "p", "--case", "case", "--activity", "activity", "--timestamp", "at"}, {"ingest", mapping, "-o", "json"}, {"ingest", mapping}} {
 		sh.stdin = `{"id": "ingested"}`
 		for gate, want := range map[string]int{"true": cli.ExitFailed, "false": cli.ExitOK} {
 			sh.mustRun(t, want, append(args, "--fail-on-deviation="+gate)...)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/testkit/launch"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
@@ -20,7 +21,7 @@ import (
 // grower is a cluster whose servers start and end one by one.
 type grower struct {
 	*cluster
-	// extra has more flags for the servers.
+	// extra has pairs of a flag and its value for the servers, in place of the usual values.
 	extra []string
 	// api is nil until a server was launched.
 	api *client.Client
@@ -60,7 +61,7 @@ func (c *grower) launch(ctx context.Context, servers int) (err error) {
 // startAt starts the next server, or one that has ended.
 func (c *grower) startAt(ctx context.Context, i int) error {
 	known := len(c.servers)
-	if err := c.startServer(ctx, i, append(c.spexArguments(i), c.extra...)); err != nil {
+	if err := c.startServer(ctx, i, launch.Override(c.spexArguments(i), c.extra...)); err != nil {
 		return err
 	}
 	if i < known {

@@ -110,9 +110,11 @@ func (a *arena) address(nd *node) {
 	nd.args = append(append([]string{"server", "--name", nd.name, "--data-dir", nd.dir}, a.hosts[nd].settle(nd)...),
 		"--expect", fmt.Sprint(a.expect), "--join", a.join(),
 		// The free space on this machine must not affect the tests.
-		"--space-low", "0", "--space-stop", "0",
+		"--space-low", "0", "--space-stop", "0")
+	if !slices.Contains(a.extra, "--instance-cache") {
 		// Far less than the instances of any test take, so that all faults meet checkpoints and reads from disk.
-		"--instance-cache", "512KiB")
+		nd.args = append(nd.args, "--instance-cache", "512KiB")
+	}
 	nd.args = append(nd.args, a.secrets.Flags()...)
 	if a.servesHTTP {
 		nd.args = append(nd.args, "--http-listen", a.hosts[nd].at(httpPort))

@@ -58,7 +58,7 @@ func TestRefusals(t *testing.T) {
 	free := freePorts(t, 3)
 	with := func(changes ...string) []string {
 		args := []string{"server", "--name", "n1", "--data-dir", t.TempDir(), "--listen", free[0], "--peer-listen", free[1], "--gossip", free[2], "--expect", "1"}
-		return append(args, changes...)
+		return launch.Override(args, changes...)
 	}
 	for _, tc := range []struct {
 		name string

@@ -17,7 +17,10 @@ import (
 
 func counterSpec(t *testing.T, rest string) *typesv1.Specification {
 	t.Helper()
-	s, err := spec.Parse("counter", []byte("name: counter\nmodel: learned\ntransitions:\n  - {from: up, action: tick, to: up}\n"+rest))
+	if !strings.Contains(rest, "model:") {
+		rest += "\nmodel: learned"
+	}
+	s, err := spec.Parse("counter", []byte("name: counter\ntransitions:\n  - {from: up, action: tick, to: up}\n"+rest))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -271,6 +271,7 @@ func TestRefusals(t *testing.T) {
 		{tables: "links: *id order_id", want: "public.links has no status column"},
 		{tables: "jobs: status:text", want: "has no primary key"},
 		{rails, `--status: orders has no column "stat": did you mean "state"?`, Options{Status: map[string]string{"": "stat"}}},
+		{rails, `--status: it is given twice for orders, as "state" and as "total"`, Options{Status: map[string]string{"": "state", "orders": "total"}}},
 		{rails, "--amount: the column state of orders has the type text", Options{Amount: map[string]string{"": "total+state"}}},
 		{rails, `--without: there is no table "refund" beside orders: did you mean "refunds"?`, Options{Without: []string{"refund"}}},
 		{rails, "--without: name a child table", Options{Without: []string{"orders"}}},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -46,8 +47,14 @@ func (p *Plan) choose(root *schema.Table, o Options) error {
 		flagStatus: o.Status, flagTime: o.Time, flagAmount: o.Amount, flagCounts: o.Counts, flagHistory: o.History, flagChild: o.Children, flagWithout: without,
 	} {
 		p.chosen[flag] = map[*schema.Table]string{}
-		for name, value := range values {
+		given := map[*schema.Table]string{} // a table has several names
+		for _, name := range slices.Sorted(maps.Keys(values)) {
+			value := values[name]
 			t, err := p.named(root, cmp.Or(name, root.String()))
+			if first, twice := given[t]; err == nil && twice && first != value {
+				err = fmt.Errorf("it is given twice for %s, as %q and as %q: give only one", t.Name, first, value)
+			}
+			given[t] = value
 			if err == nil {
 				value, err = p.chooseMembers(t, flag, value)
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 )
 
@@ -33,4 +34,18 @@ func Program(ctx context.Context, given, path string, tags ...string) (string, e
 		return "", fmt.Errorf("build %s: %w\n%s", path, err, out)
 	}
 	return path, nil
+}
+
+// Override returns a command line with other values for some options, since spex takes no option twice. changes has pairs of an option and
+// its value. Options that args lacks are added.
+func Override(args []string, changes ...string) []string {
+	args = slices.Clone(args)
+	for change := range slices.Chunk(changes, 2) {
+		if i := slices.Index(args, change[0]); i >= 0 {
+			args[i+1] = change[1]
+		} else {
+			args = append(args, change...)
+		}
+	}
+	return args
 }

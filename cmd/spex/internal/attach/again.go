@@ -38,8 +38,8 @@ type output struct {
 	amendment *attach.Amendment
 }
 
-func newOutput(o options) *output {
-	out := &output{dir: &attach.Dir{Path: o.out}, replace: o.replace, options: o.guesses()}
+func newOutput(o options, given guess.Options) *output {
+	out := &output{dir: &attach.Dir{Path: o.out}, replace: o.replace, options: given}
 	_, err := os.Stat(out.dir.Mapping())
 	out.hadFiles = err == nil
 	if o.amend {

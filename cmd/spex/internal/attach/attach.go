@@ -116,35 +116,44 @@ ends early after 100,000 changes. 'spex ingest' later checks all rows.`,
 }
 
 // guesses returns the options that overrule guesses.
-func (o options) guesses() guess.Options {
-	byTable := func(values []string, isTable bool) map[string]string {
-		m := map[string]string{}
+func (o options) guesses() (g guess.Options, err error) {
+	byTable := func(flag string, values []string, isTable bool) map[string]string {
+		m, given := map[string]string{}, map[string]string{}
 		for _, text := range values {
 			table, value, both := strings.Cut(text, "=")
 			if !both && !isTable {
 				table, value = "", text
 			}
-			m[table] = value
+			if first, twice := given[table]; twice && m[table] != value {
+				err = cli.GivenTwice(flag, first, text)
+			}
+			m[table], given[table] = value, text
 		}
 		return m
 	}
-	return guess.Options{
-		Status: byTable(o.status, false), Amount: byTable(o.amount, false), Time: byTable(o.time, false), Counts: byTable(o.counts, false),
-		History: byTable(o.history, false), Children: byTable(o.child, true), Without: o.without,
+	g = guess.Options{
+		Status: byTable("status", o.status, false), Amount: byTable("amount", o.amount, false), Time: byTable("time", o.time, false),
+		Counts: byTable("counts", o.counts, false), History: byTable("history", o.history, false), Children: byTable("child", o.child, true),
+		Without: o.without,
 	}
+	return g, err
 }
 
 func run(ctx context.Context, a *cli.App, table string, o options) error {
+	given, err := o.guesses()
+	if err != nil {
+		return err
+	}
 	if o.out == "" {
 		return cli.Usagef("--out is missing: name a directory for the files")
 	}
 	if o.amend && o.replace {
 		return cli.Usagef("--amend and --replace exclude each other: give only one")
 	}
-	out := newOutput(o)
+	out := newOutput(o, given)
 	plan, err := survey(ctx, a, table, out.options)
-	if stale, ok := errors.AsType[guess.OptionError](err); ok && !reflect.DeepEqual(out.options, o.guesses()) {
-		out.options = o.guesses()
+	if stale, ok := errors.AsType[guess.OptionError](err); ok && !reflect.DeepEqual(out.options, given) {
+		out.options = given
 		if plan, err = survey(ctx, a, table, out.options); err == nil {
 			a.Warnf("the options of the earlier run no longer fit, so give again those that you need: %v", stale)
 		}

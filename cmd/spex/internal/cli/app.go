@@ -65,6 +65,7 @@ const (
 // Execute runs one command line of root and returns the exit status.
 func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) int {
 	noteStart(a, root)
+	refuseRepetitions(root, args)
 	root.SetArgs(args)
 	root.SetIn(a.Stdin)
 	root.SetOut(a.Stdout)

@@ -65,9 +65,6 @@ func TestSettingsAreReadWholeOrRefused(t *testing.T) {
 			t.Errorf("%q: %s, %v, want %s", c.text, got, err, c.want)
 		}
 	}
-	if err := NewServerCommand(&cli.App{}, "").ParseFlags([]string{"--config", "auth.yaml", "--config", "node.yaml"}); err == nil {
-		t.Error("the first of two files is ignored")
-	}
 }
 
 func TestFallbackIsOnlyForAServerThatNobodyDescribes(t *testing.T) {

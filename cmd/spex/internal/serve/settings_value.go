@@ -55,8 +55,6 @@ func readAsWritten(flags *pflag.FlagSet) {
 			if f.DefValue == "[]" {
 				f.DefValue = "" // the help knows the empty lists of pflag's own types only
 			}
-		case f.Name == "config":
-			f.Value = singleValue{f.Value}
 		}
 	})
 }
@@ -85,16 +83,6 @@ func (v listValue) Set(text string) error {
 		}
 		return ","
 	}))
-}
-
-// singleValue refuses a second file. pflag would forget the first.
-type singleValue struct{ pflag.Value }
-
-func (v singleValue) Set(file string) error {
-	if first := v.String(); first != "" && first != file {
-		return fmt.Errorf("%s is given too, and only one file is read: put all settings into one", first)
-	}
-	return v.Value.Set(file)
 }
 
 // settingText returns a value of the file in the form of a flag: a scalar, or a list with commas.
