@@ -20,7 +20,15 @@ rules: [{name: gentle, action: wash, require: data.degrees <= 60}]
 `
 
 // correctedAnswers has, by call, words of the answers that the changelog announces as corrected since the last release.
-var correctedAnswers = map[string]string{}
+var correctedAnswers = map[string]string{
+	"check unmeasured wash": "unchecked",
+	"stored unmeasured":     "wash wet unchecked",
+	"stored excused":        "fold done unchecked",
+	"verify unmeasured":     "conformance: unchecked",
+	"verify excused":        "conformance: unchecked",
+	"verify unfinished":     "conformance: unchecked",
+	"verify reused":         "conformance: unchecked",
+}
 
 // A laundryServer is a node for the calls of TestReleasedClients.
 type laundryServer struct {
