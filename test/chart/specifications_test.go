@@ -34,6 +34,9 @@ func TestSpecificationsAreAppliedBeforeAndAfterTheWait(t *testing.T) {
 	if !slices.Contains(args, "shop") || !strings.HasPrefix(files["order.yaml"], "name: order # {{ as it is written }}\n") {
 		t.Errorf("the job runs %q with the files %q", args, files)
 	}
+	if i := slices.Index(args, "--finish-after"); i < 0 || args[i+1] != "1h" {
+		t.Errorf("nobody would end a rollout of %q", args)
+	}
 	for _, change := range []string{"specifications.shop.order=other", "image.tag=next"} {
 		if specificationJobs(renderIngest(t, "--set", change))[""].Name == jobs[""].Name {
 			t.Errorf("--set %s: the job keeps its name, so it would not run again", change)

@@ -148,7 +148,7 @@ func TestAMappingThatDoesNotRunIsListed(t *testing.T) {
 	}
 
 	const outdated = "the running mapping does not"
-	c.expectRun(0, "spex spec apply out/specs", "version 3 applied")
+	c.expectRun(0, "spex spec apply --rollout=false out/specs", "version 3 applied")
 	c.awaitLine(outdated, true)
 	c.expectRun(1, bothGates)
 	c.expectRun(0, c.apply)

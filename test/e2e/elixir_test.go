@@ -413,6 +413,7 @@ for {action, state} <- [checkout: :waiting, pay: :paid, ship: :away], do: :ok = 
 			t.Fatalf("%+v", r)
 		}
 	}
+	s.spex("spec", "migrate", "Elixir.Shop.Order")
 	sell("after")
 	s.spex("deviations", "--fail-on-deviation")
 }

@@ -41,7 +41,7 @@ func (c *cluster) now() time.Time { return time.Now() }
 func (c *cluster) waitUntil(t time.Time) { time.Sleep(time.Until(t)) }
 
 func (c *cluster) apply(def *typesv1.Specification) {
-	_, err := c.client.ApplySpecification(c.Context(), def)
+	_, err := c.client.ApplyWith(c.Context(), def, &spexv1.ApplyOptions{Deliberate: true, KeepInstances: true}) // see migrate
 	c.must(err)
 }
 

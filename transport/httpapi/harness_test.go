@@ -129,12 +129,12 @@ func (*fake) CountDropped(context.Context, *spexv1.DroppedSteps) error    { retu
 func (*fake) MarkMissing(context.Context, []*statev1.RefuseStep)          {}
 func (*fake) ConfirmMissing(context.Context, []*statev1.RefuseStep) error { return nil }
 
-func (f *fake) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification, _ *spexv1.ApplyOptions) (*spexv1.ApplySpecificationResponse, error) {
+func (f *fake) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification, options *spexv1.ApplyOptions) (*spexv1.ApplySpecificationResponse, error) {
 	if err := f.enter(ctx, namespace); err != nil {
 		return nil, err
 	}
 	f.set(func() { f.spec = s })
-	return &spexv1.ApplySpecificationResponse{Name: s.GetName(), Version: 3, Changed: true}, nil
+	return &spexv1.ApplySpecificationResponse{Name: s.GetName(), Version: 3, Changed: true, RolloutOpen: options.GetDeliberate() && options.GetFinishAfter().GetSeconds() == 600}, nil
 }
 
 func (f *fake) GetSpecification(ctx context.Context, namespace, name string, version uint64) (*typesv1.Specification, uint64, error) {

@@ -195,6 +195,21 @@ func testCallersAreThoseOfGRPC(t *testing.T) {
 
 const orderYAML = "name: order\ntransitions:\n  - {from: new, action: pay, to: paid}\nprune_timeout: 1h\nmodel: learned\n"
 
+func TestApplyTakesItsOptionsFromTheQuery(t *testing.T) {
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
+	for query, want := range map[string]string{
+		"deliberate=true&finish_after=600s": `"rollout_open":true`,
+		"finish_after=0s":                   "is not a positive duration",
+		"prune=perhaps":                     "prune",
+		"yes=true":                          "there is no parameter",
+	} {
+		a := h.do("POST", "/v1/namespaces/default/specifications?"+query, orderYAML)
+		if got := strings.ReplaceAll(string(a.body), `": `, `":`); !strings.Contains(got, want) {
+			t.Errorf("%s: %d %s", query, a.status, got)
+		}
+	}
+}
+
 func TestSpecificationsGoBothWays(t *testing.T) { synctest.Test(t, testSpecificationsGoBothWays) }
 
 func testSpecificationsGoBothWays(t *testing.T) {

@@ -355,7 +355,6 @@ var guides = map[string]guide{
 		task: taskSpecification, group: groupSpecification, marks: conditionMarks,
 		title: "a rollout is open", clause: "{specifications} in a rollout for more than a day",
 		advice: "Run 'spex spec rollout finish' once the old code has stopped, or 'spex spec rollout abort' once the new code has.",
-		more:   "A rollout that is open for a day fails the gate.",
 	},
 	Suspended: {
 		task: taskSpecification, group: groupSpecification, title: "some checks were paused during the last rollout",

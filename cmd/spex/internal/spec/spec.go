@@ -57,9 +57,8 @@ A directory stands for its YAML, JSON and Mermaid files, without subdirectories.
 It shows the warnings of 'spex spec lint'. For a new version it shows the transitions, rules
 and timeouts that changed, and which acceptances still hold.
 
-Running instances move to the new version, unless the model is learned. If the move would
-prune an instance at once, the command applies nothing without --yes. It may be interrupted
-and repeated.
+Running instances move to the new version. If that would prune an instance at once, the
+command applies nothing without --yes. It may be interrupted and repeated.
 
 If old code may still take a step that the file removes, the command opens a rollout, which
 allows the old and the new way. Deploy once it has succeeded, and then run 'spex spec rollout
@@ -99,7 +98,9 @@ It cannot tell the result for:
   - any step of a history that takes more than about two seconds to check;
   - a changed deadline that is open at the last step of a replayed event log;
   - with 'model: learned', unclear and pending steps, and whether a step would become allowed
-    after a cut in the history or after the first step that made its run impossible.`,
+    after a cut in the history or after the first step that made its run impossible.
+
+With 'model: learned', instances keep their version until 'spex spec migrate'.`,
 		Example: "  spex spec apply order.yaml\n  spex spec apply --rollout=false order.yaml",
 		Args:    cli.SomeArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
