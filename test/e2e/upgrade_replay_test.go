@@ -62,7 +62,9 @@ func newReplays(s *servers) *replays {
 		source = []string{filepath.Join(data, "logs", "receipt.csv")}
 	}
 	file := filepath.Join(s.dir, "process.yaml")
-	if err := os.WriteFile(file, []byte(s.spex(append([]string{"spec", "discover", "--name", "process", "--max-cases", "1000"}, source...)...)), 0o644); err != nil {
+	draft := s.spex(append([]string{"spec", "discover", "--name", "process", "--max-cases", "1000"}, source...)...)
+	// The nodes of the last release would learn without the line.
+	if err := os.WriteFile(file, []byte(draft+"model: specification\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	s.spex("spec", "apply", file)
