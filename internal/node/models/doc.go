@@ -5,6 +5,12 @@
 // catalog, and Joint judges deviations together. Each lists what it needs in its fields, and leaves it to its owner when
 // to call it. Judge computes the verdicts and comparisons of a node; the manager in process schedules its own.
 //
+// # Applying a file
+//
+// The node that takes the request decides which version becomes the newest (application.choose), and which instances follow it
+// (Service.planMove). It moves them with ordinary migrations, so the state machines know nothing of this. The catalog's leader ends the
+// rollouts that end by themselves (Service.FinishIfQuiet), and moves the instances that a rollout has left behind (Service.Sweep).
+//
 // # Versions of a model
 //
 //   - The node that takes the request compares the model with its specification, since that may take seconds. Its command

@@ -100,5 +100,5 @@ func untilNoneIsBusy(ctx context.Context, migrate func() (*spexv1.MigrateInstanc
 
 // HasBusy reports whether instances stayed because a step of theirs was held, or not judged yet.
 func HasBusy(r *spexv1.MigrateInstancesResponse) bool {
-	return slices.ContainsFunc(r.GetStayed(), func(s *spexv1.StayedInstances) bool { return s.GetReason() == "busy" })
+	return slices.ContainsFunc(r.GetStayed(), func(s *spexv1.StayedInstances) bool { return s.GetReason() == migration.Busy })
 }

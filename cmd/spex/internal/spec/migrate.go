@@ -145,7 +145,7 @@ func (s stayedJSON) why(version uint64) string {
 		return "--where is false"
 	case s.Reason == migration.Unevaluated:
 		return "--where has no value: test first with has(meta.KEY)"
-	case s.Reason == "busy":
+	case s.Reason == migration.Busy:
 		return "a step is held or not judged yet: try again"
 	case s.Reason == migration.Deleted:
 		return "of a deleted specification with this name"
