@@ -21,7 +21,7 @@ type specStep struct {
 
 // readList returns the deviations, once the known ones are marked.
 func (c *config) readList(ctx context.Context, m client.Manager) (*spexv1.ListDeviationsResponse, error) {
-	req := &spexv1.ListDeviationsRequest{OnlyList: true, WithEnded: true}
+	req := &spexv1.ListDeviationsRequest{OnlyList: true}
 	list, err := m.FindDeviations(ctx, req)
 	mark := triage.KnownRequest(list, c.known, "spextest.Known")
 	if err != nil || mark == nil {

@@ -193,7 +193,7 @@ func TestLogCheckOfAMappingFindsWhatIngestFinds(t *testing.T) {
 
 // listedByServer counts the deviations, what was not checked, and the checked steps.
 func (p *trip) listedByServer() map[string]uint64 {
-	list, err := p.client.FindDeviations(p.Context(), &spexv1.ListDeviationsRequest{OnlyList: true, WithEnded: true, Limit: api.MaxDeviations})
+	list, err := p.client.FindDeviations(p.Context(), &spexv1.ListDeviationsRequest{OnlyList: true, Limit: api.MaxDeviations})
 	p.must(err)
 	counts := map[string]uint64{}
 	for _, d := range list.GetList() {

@@ -112,7 +112,7 @@ func (s *clientScene) wantSteps(id any, want ...string) (steps []*spexv1.Step) {
 // wantInnocent checks that there is no deviation, and that so many steps are listed as not checked.
 func (s *clientScene) wantInnocent(unchecked uint64) {
 	s.t.Helper()
-	list, err := s.direct.FindDeviations(s.t.Context(), &spexv1.ListDeviationsRequest{OnlyList: true, WithEnded: true})
+	list, err := s.direct.FindDeviations(s.t.Context(), &spexv1.ListDeviationsRequest{OnlyList: true})
 	s.must(err)
 	var listed uint64
 	for _, b := range list.GetBlindSpots() {

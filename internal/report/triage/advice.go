@@ -276,7 +276,7 @@ var guides = map[string]guide{
 		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",
 		title: "steps arrived too late to be checked", clause: "{amount} came too late",
 		advice: "Send steps sooner, and give each an event time.",
-		more: "Spex can put a late step in its place only with 'model: specification', and not before an adoption: " +
+		more: "Spex cannot put a late step in its place with a learned model, nor before an adoption: " +
 			"give 'spex instance adopt' an earlier --event-time.",
 	},
 	OutOfOrder: {

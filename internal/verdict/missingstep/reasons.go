@@ -40,7 +40,7 @@ var reasonTexts = map[string]struct{ why, cure string }{
 	Refused:    {"was refused", sendAgain},
 	Dropped:    {"was dropped by its client", sendAgain},
 	Skipped:    {"was in a record that ingest has skipped", "correct the mapping or the record, and read the source again"},
-	TooLate:    {"came too late to take its place", "send steps sooner, each with an event time. Only with 'model: specification' can a late step take its place"},
+	TooLate:    {"came too late to take its place", "send steps sooner, each with an event time. With a learned model, no late step can take its place"},
 	TooEarly:   {"was read before its instance began", "keep each instance in one topic, and write 'begins: true' for retried records"},
 	Lost:       {"was lost", sendAgain},
 	Cause:      {"was named as a cause, and has not arrived", "send the missing step under the request id that was named"},

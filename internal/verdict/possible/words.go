@@ -45,7 +45,7 @@ const compareRecords = "Compare the instance with your own records, and mark thi
 
 // missingRemedies has the remedy for the reasons for which missingstep.Cure is not the first thing to do, or is more than one sentence.
 var missingRemedies = map[string]string{
-	missingstep.TooLate:   "Send steps sooner, give each an event time, and use 'model: specification'.",
+	missingstep.TooLate:   "Send steps sooner, and give each an event time.",
 	missingstep.Restore:   "Send the steps since the backup again, from your own records and with their original times.",
 	missingstep.Adoption:  "Compare the instance with your own records, or, if it is new, report its beginning ('begins' in a mapping).",
 	missingstep.Rollout:   "Compare the instance with your own records, and end the rollout once only one release is running.",

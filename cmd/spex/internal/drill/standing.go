@@ -60,7 +60,7 @@ func (s *standing) read(ctx context.Context, c *client.Client, n *spexv1.Namespa
 		if name == drill.DefaultSpec {
 			continue
 		}
-		resp, err := c.FindDeviations(ctx, &spexv1.ListDeviationsRequest{Spec: name, OnlyList: true, WithEnded: true, Limit: 10_000})
+		resp, err := c.FindDeviations(ctx, &spexv1.ListDeviationsRequest{Spec: name, OnlyList: true, Limit: 10_000})
 		if err == nil && len(resp.GetFailures()) > 0 {
 			err = &client.PartialError{Failures: resp.GetFailures()}
 		} else if b := triage.Incomplete(resp); b.GetKind() == triage.OldCatalog { // old states might excuse a deviation

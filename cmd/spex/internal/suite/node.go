@@ -151,7 +151,7 @@ func FinalList(ctx context.Context, a *cli.App, c *client.Client, known []string
 func judgedList(ctx context.Context, a *cli.App, c *client.Client) (*spexv1.ListDeviationsResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	req := &spexv1.ListDeviationsRequest{WithDue: true, WithEnded: true, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST}
+	req := &spexv1.ListDeviationsRequest{WithDue: true, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST}
 	pending := func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.Pending }
 	for {
 		list, err := view.ListDeviations(ctx, a, c, req)

@@ -112,7 +112,7 @@ func (g Gates) ReadStanding(ctx context.Context, a *cli.App, c *client.Client, s
 		}
 	}
 	for _, name := range specs {
-		resp, err := read(&spexv1.ListDeviationsRequest{Spec: name, WithDue: true, WithEnded: true, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
+		resp, err := read(&spexv1.ListDeviationsRequest{Spec: name, WithDue: true, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
 		if err != nil {
 			s.err = fmt.Errorf("could not read the deviations of %s: %w", name, err)
 			break
