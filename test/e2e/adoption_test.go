@@ -120,7 +120,7 @@ func (l *leasing) overtake() {
 		}
 		l.take(id, "refund", "month=advance-1", "amount=100")
 		l.deliver()
-		if len(l.list().failing()) == 0 {
+		if !strings.Contains(l.spex.spex("instance", "list", "--where", "size(possible_deviations) + size(broken_rules) > 0"), id+" ") {
 			l.Fatalf("the refund of %s has not overtaken its payments", id)
 		}
 		for _, arrive := range arrivals {
