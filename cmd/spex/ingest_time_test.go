@@ -21,7 +21,7 @@ func TestABackfillFindsWhatWasForgotten(t *testing.T) {
 
 	s.bills("", everyBill, "b close 0 3000", "c charge 1 3001")
 	s.sh.stdin += "{}\n"
-	s.says("ingest m.yaml --more-follows", 0)
+	s.says("ingest m.yaml --more-follows", 1, "not everything was checked: a source has lost records")
 	s.says("deviations", 0, `source "bills" skipped records`, "1 record")
 	s.says("ingest release bill", 1, `nothing in the namespace "default" waits for the source "bill"`)
 	s.says("ingest release bills", 0, "no longer wait for bills")

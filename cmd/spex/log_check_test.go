@@ -28,7 +28,7 @@ transitions:
 // loanSpecs are specifications called loan.
 var loanSpecs = map[string]string{
 	"":        "model: specification" + loanTransitions,
-	"learned": loanTransitions,
+	"learned": "model: learned" + loanTransitions,
 	"forked":  "model: specification" + loanTransitions + "  - {from: review, action: approve, to: funded}\n",
 	"discovered": `model: specification
 transitions: [[start, review, review], [review, approved, approved], [start, approved, approved], [approved, approved, approved]]`,

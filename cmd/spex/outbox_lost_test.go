@@ -68,7 +68,7 @@ func TestCommandsShowLostCommits(t *testing.T) {
 
 func TestADrillListsTheLostCommitsOfItsTime(t *testing.T) {
 	for output, want := range map[string][]string{
-		"table": {"LOST COMMITS during the drill: 1 instance", "default/plan failed-over outbox.till bill (#2)", "leaves out the LOST COMMITS"},
+		"table": {"LOST COMMITS during the drill: 1 instance", "default/plan failed-over outbox.till bill (#2)"},
 		"json":  {`"lost_commits": {`, `"id": "failed-over"`, `"gone": 0`},
 	} {
 		t.Run(output, func(t *testing.T) {

@@ -64,7 +64,7 @@ func TestReplayContinuesCases(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s, id := session{t, sh}, fmt.Sprint(i, "/c")
-			replay := fmt.Sprintf("replay - --spec loan --concurrency 1 --prefix %d/ --continue -o json", i)
+			replay := fmt.Sprintf("replay - --spec loan --concurrency 1 --prefix %d/ --continue -o json %s", i, noGate)
 			sh.stdin = logText(c.first)
 			s.says(replay, 0)
 			sh.stdin = logText(c.second)
@@ -79,7 +79,7 @@ func TestReplayContinuesCases(t *testing.T) {
 		})
 	}
 	t.Run("without the option", func(t *testing.T) {
-		s, replay := session{t, sh}, "replay - --spec loan --concurrency 1"
+		s, replay := session{t, sh}, "replay - --spec loan --concurrency 1 "+noGate
 		sh.stdin = logText(actions + "w,submit,@1")
 		s.says(replay, 0)
 		for log, status := range map[string]int{"w,approve,@30": 3, "w,submit,@30|w,approve,@31": 3, "w,submit,@30": 0} {
@@ -92,6 +92,8 @@ func TestReplayContinuesCases(t *testing.T) {
 	})
 	t.Run("after a deletion", func(t *testing.T) {
 		s := session{t, sh}
+		sh.env["SPEX_NAMESPACE"] = "deletion" // the refusals above would fail the gate
+		s.says("spec apply loan.yaml", 0)
 		sh.stdin = logText(olds + "d,review,approved,@1|d,approved,funded,@2")
 		for range 2 {
 			s.says("replay - --spec loan --concurrency 1", 0, "adopted 1 instance")

@@ -132,7 +132,7 @@ func (p *trip) spex(args ...string) []byte {
 	return out
 }
 
-// noGate is for the commands whose verdicts the oracle judges, one by one.
+// noGate is for the commands whose steps a test examines one by one.
 const noGate = "--fail-on-deviation=false"
 
 // finds runs a command that must find a deviation.

@@ -189,7 +189,7 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 	}
 	timed := r.clock.wanted && logcheck.HasTimeouts(r.definition)
 	standing := f.gates.ReadStanding(ctx, a, r.client, f.spec)
-	r.addUnchecked(standing, out)
+	r.addUnchecked(standing)
 	verdict := r.judge(f.gates, standing, out)
 	out.Specs, out.Notes = standing.JSON(), log.Notes()
 	if err := a.Emit(out, func(w io.Writer, p cli.Painter) {
@@ -216,14 +216,12 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 }
 
 // addUnchecked adds to a standing what only the replay knows to be unchecked.
-func (r *replayer) addUnchecked(standing view.Standing, out ReplayJSON) {
+func (r *replayer) addUnchecked(standing view.Standing) {
 	add := func(n int64, reason, unit, what, advice string) {
 		if n > 0 {
 			standing.NotChecked(reason, cli.Plural(n, unit)+" "+what, advice)
 		}
 	}
-	add(out.Conformance.Pending, "pending", "step", "of the log not judged yet",
-		"Run the command again, or with another --prefix if the results are no longer kept.")
 	add(r.unjudged, "older_version", "instance", "of an earlier replay kept another version of the specification",
 		"That version lacks rules or timeouts: replay with another --prefix.")
 	if r.reading.ReadsTimes() {
@@ -244,9 +242,10 @@ func (r *replayer) judge(gates view.Gates, standing view.Standing, out ReplayJSO
 	case gates.Any() && out.Cases == r.bare.Load() && out.Timeouts == 0:
 		return standing.Fail("nothing was checked: the log has no step")
 	}
+	unsure := r.gone.Load() > 0 || out.Conformance.Pending > 0 // the findings of these cases or steps are not known
 	own := func(d *spexv1.DeviationInfo) bool {
 		switch {
-		case r.gone.Load() > 0: // the findings of these cases are not known
+		case unsure:
 			return true
 		case d.GetRule() != "":
 			return slices.ContainsFunc(out.Rules, func(rule replayRuleJSON) bool { return rule.Name == d.GetRule() && rule.Broken+rule.Overdue > 0 })
@@ -261,7 +260,7 @@ func (r *replayer) judge(gates view.Gates, standing view.Standing, out ReplayJSO
 		return err
 	}
 	// The steps of a log that is replayed again are not stored again, so they bring nothing back.
-	if d := standing.Fixed(own); d != nil && gates.Deviation && r.gone.Load() == 0 {
+	if d := standing.Fixed(own); d != nil && gates.Deviation && !unsure {
 		return standing.Fail(fmt.Sprintf("the log has deviations of the kind of %s, which is marked as fixed", d.GetId()))
 	}
 	return nil
