@@ -39,7 +39,7 @@ type courses struct {
 	apply string
 }
 
-const bothGates = "spex deviations --fail-on-deviation --fail-on-unchecked"
+const wholeGate = "spex deviations --fail-on-deviation"
 
 func startCourses(t *testing.T) courses {
 	c := courses{database: startDatabase(t)}
@@ -114,18 +114,18 @@ func TestASecondAttachReachesIngestWhileTheApplicationWorks(t *testing.T) {
 	<-traffic.done
 	c.cancel(-2)
 	c.awaitLine("is behind", false)
-	list := c.expectRun(0, "spex deviations --fail-on-deviation")
+	list := c.expectRun(0, "spex deviations --fail-on-deviation --fail-on-unchecked=false")
 	for _, line := range leftByThePause.FindAllStringSubmatch(list, -1) {
 		c.expectRun(0, "spex deviations mark fixed "+line[1])
 	}
 	c.sql("insert into refunds (seat_id, amount) select id, 0 from seats where status = 'paid'")
 	c.awaitSlot()
-	c.expectRun(0, bothGates)
+	c.expectRun(0, wholeGate)
 
 	// This seat got its whole price back before ingest read refunds.
 	c.sql("insert into refunds (seat_id, amount) values (71, 1); update seats set amount_refunded = amount_refunded + 1 where id = 71")
 	c.awaitSlot()
-	c.expectRun(1, bothGates, "seat-71", "refunds-within-payments")
+	c.expectRun(1, wholeGate, "seat-71", "refunds-within-payments")
 }
 
 func TestAMappingThatDoesNotRunIsListed(t *testing.T) {
@@ -135,7 +135,7 @@ func TestAMappingThatDoesNotRunIsListed(t *testing.T) {
 	const standsBy = "with another mapping stands by"
 	standby := c.shell("spex ingest out/mapping.yaml")
 	c.awaitLine(standsBy, true)
-	c.expectRun(1, bothGates)
+	c.expectRun(1, wholeGate)
 	if err := standby.cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +150,7 @@ func TestAMappingThatDoesNotRunIsListed(t *testing.T) {
 	const outdated = "the running mapping does not"
 	c.expectRun(0, "spex spec apply --rollout=false out/specs", "version 3 applied")
 	c.awaitLine(outdated, true)
-	c.expectRun(1, bothGates)
+	c.expectRun(1, wholeGate)
 	c.expectRun(0, c.apply)
 	c.awaitLine(outdated, false)
 }

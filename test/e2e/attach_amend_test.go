@@ -65,6 +65,10 @@ func TestARarePathCostsOneCommandAndHidesNoFault(t *testing.T) {
 	run(0, "spex spec amend --instance ticket-5", `rows of payments in "booked" count like those in "captured"`)
 	starts(2)
 	play("update payments set status = 'booked' where ticket_id in (6, 70)")
+	d.await("ingest to catch up", func() bool { return !strings.Contains(run(0, "spex deviations"), "is behind") })
+	// The record that the old mapping did not know stays listed until it is marked.
+	unknown := regexp.MustCompile(`has unknown values +(\w+)`).FindStringSubmatch(run(1, gate, "No open deviations", "has unknown values"))
+	run(0, "spex deviations mark fixed "+unknown[1])
 	run(0, gate)
 
 	// The new state counts wherever the captured payments do.

@@ -138,7 +138,7 @@ func TestAChargeAfterACancellationReachesAPerson(t *testing.T) {
 		t.Errorf("want one message about the handover, and one about the race: %+v", lines)
 	}
 	if tally.farApart == 0 {
-		b.gate("--fail-on-deviation", 0, chargeAfterCancel)
+		b.gate("--fail-on-deviation", 1, chargeAfterCancel)
 		if all := b.inbox.all(); len(all) != 2 {
 			t.Errorf("nothing is proved, and the messages are %+v", all)
 		}

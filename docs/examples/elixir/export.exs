@@ -32,7 +32,7 @@ defmodule Export do
 
     meta = Enum.map(keys, &" --meta '#{text(&1)}=meta.#{text(&1)}'")
     columns = "--case case --activity activity --state state --timestamp time"
-    IO.puts("spex replay #{text(spec)}.csv --live --spec #{text(spec)} #{columns}#{meta}")
+    IO.puts("spex replay #{text(spec)}.csv --live --fail-on-deviation=false --spec #{text(spec)} #{columns}#{meta}")
   end
 
   # The library has the newest step first. The oldest is the initialisation, and carries the metadata.

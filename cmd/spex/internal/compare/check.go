@@ -145,7 +145,7 @@ func noteOtherGate(a *cli.App, specs map[string]loadedSpec, out checkJSON) {
 	for _, m := range out.Models {
 		if s, ok := specs[m.Spec]; ok && m.Equivalent != nil && !*m.Equivalent && lookup.Judges(s.spec.Proto()) {
 			a.Notef("%s passes only if instances took every transition of %s, and no other. To fail only for what went wrong, rules and timeouts included, "+
-				"run 'spex deviations --spec %s --fail-on-deviation --fail-on-unchecked' instead.", m.File, m.Spec, view.ShellWord(m.Spec))
+				"run 'spex deviations --spec %s --fail-on-deviation' instead.", m.File, m.Spec, view.ShellWord(m.Spec))
 			if s.spec.ModelByDefault {
 				a.Notef("If the program has its own names for states, add 'model: learned' to %s.", s.file)
 			}
