@@ -49,7 +49,7 @@ var situations = map[string]situation{
 	// A replay begins the instance of every case, so it has no wrong ids.
 	"one transition refused":   {[]weighing{{"a", "1"}, {"a", "2"}, {"wrong", "1"}}, "u", map[string]string{"replay": ""}},
 	"every transition refused": {[]weighing{{"wrong", "1"}}, "du", map[string]string{"replay": ""}},
-	"only beginnings":          {nil, "u", map[string]string{"dev": "du", "drill": "du", "spextest": elsewhere}},
+	"only beginnings":          {nil, "", map[string]string{"dev": "du", "drill": "du", "spextest": elsewhere}},
 }
 
 func (s situation) play(t *testing.T, m client.Manager) {
