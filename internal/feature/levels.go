@@ -306,10 +306,9 @@ const (
 const (
 	// RestoredGone: an instance that may lack steps because of a restore is counted when it is pruned or deleted.
 	RestoredGone = 14
+	// SelfEndingRollout: a rollout version may have finish_after, and the catalog's leader then ends the rollout.
+	SelfEndingRollout = 14
 )
-
-// SelfEndingRollout: a rollout version may have finish_after, and the catalog's leader then ends the rollout.
-const SelfEndingRollout = 14
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a
 // new name, since an earlier build would give the old name another result.

@@ -320,7 +320,7 @@ func (list leaseList) ids() map[string]string {
 	}
 	for _, b := range list.BlindSpots {
 		switch {
-		case b.Note:
+		case b.Note, b.Kind == "unsettled": // a gate that fails anyway does not wait
 		case b.Possible != nil:
 			add(b.ID, "possible", b.Possible.Kind, b.Possible.Rule)
 		default:

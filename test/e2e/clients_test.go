@@ -118,7 +118,7 @@ func (s *clientScene) wantInnocent(unchecked uint64) {
 	for _, b := range list.GetBlindSpots() {
 		listed += b.GetCount()
 	}
-	if list.GetSummary().GetGate() != "" || listed != unchecked {
+	if list.GetSummary().GetFailing() > 0 || listed != unchecked {
 		s.t.Errorf("want no deviation and %d unchecked steps, got: %s", unchecked, list.GetSummary().GetHeadline())
 	}
 }

@@ -62,6 +62,11 @@ type openDrill struct {
 func startOpenDrill(s *servers, program string, flags ...string) *openDrill {
 	namespace := "drill-" + strings.ToLower(rand.Text())
 	d := &openDrill{t: s.t, c: s.dialNamespace(namespace), seen: map[string]uint64{}}
+	if program != binary { // its drill names no model, and needs a learned one
+		if _, err := d.c.ApplyYAML(s.t.Context(), "drill.yaml", []byte("{name: spex-drill, model: learned, initial_state: any}")); err != nil {
+			s.t.Fatal(err)
+		}
+	}
 	d.command = s.startEndless(program, append([]string{"drill", "--namespace", namespace, "--duration", "1h", "-o", "json"}, flags...)...)
 	d.awaitSteps()
 	return d

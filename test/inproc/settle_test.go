@@ -310,7 +310,7 @@ func TestFindingsWaitThroughARestore(t *testing.T) {
 		d.wantAlerts(2)
 		time.Sleep(2 * time.Minute)
 		got := d.messages()
-		slices.Sort(got) // shards have no order
+		slices.Sort(got)                                                                                            // shards have no order
 		if want := []string{"deviation bug 1", "not_checked  9", "rule_broken heavy 1"}; !slices.Equal(got, want) { // and the restore itself
 			d.Errorf("the messages are %q, want %q", got, want)
 		}

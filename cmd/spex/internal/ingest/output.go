@@ -68,13 +68,6 @@ func (t *tallies) add(n int64, words string) {
 	}
 }
 
-// count is add for a noun, and what became of it.
-func (t *tallies) count(n int64, noun, what string) {
-	if n > 0 {
-		*t = append(*t, strings.TrimSpace(cli.Plural(n, noun)+" "+what))
-	}
-}
-
 // after returns the total, and the list in brackets.
 func (t tallies) after(total any) string {
 	if len(t) == 0 {
