@@ -54,7 +54,7 @@ func TestWhatFailsTheGateIsToldOnceItHasSettled(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			begin := time.Now()
 			c.line.Id, c.line.Spec, c.line.Text = "abc", "order", "Something is not checked."
-			c.line.FirstTime, c.line.LastTime = triage.Timestamp(begin.UnixNano()), triage.Timestamp(begin.UnixNano())
+			c.line.LastTime = triage.Timestamp(begin.UnixNano())
 			triage.Describe(c.line)
 			cluster := &listing{line: c.line, until: begin.Add(c.lasts)}
 			cfg := Config{URL: "http://receiver.test", Format: c.format, Every: time.Hour, Decisions: cluster}

@@ -149,7 +149,7 @@ func (r *lossReader) settledConditions(namespace string, list *spexv1.ListDeviat
 			continue
 		}
 		since := cmp.Or(before[line.GetId()], now)
-		if times[line.GetId()] = since; triage.HasSettled(line, now.Sub(since), now) {
+		if times[line.GetId()] = since; triage.HasSettled(line, now.Sub(since)) {
 			settled = append(settled, digest.Loss{Namespace: namespace, Line: line})
 		}
 	}

@@ -99,6 +99,16 @@ func hasDoubt(object map[string]any) bool {
 	return len(list(notChecked["reasons"]))+len(list(object["possible_deviations"])) > 0 || slices.ContainsFunc(list(object["findings"]), isUnchecked)
 }
 
+func isAdoption(spot any) bool { return spot.(map[string]any)["kind"] == "adoption" }
+
+// followsAdoption reports whether a field of a blind spot has changed because an adoption stands for the possible deviations that it causes.
+func followsAdoption(spot map[string]any, field string) bool {
+	if isAdoption(spot) {
+		return field == "text" || field == "last_time"
+	}
+	return field == "advice" && spot["note"] == true && spot["possible"] != nil
+}
+
 // lost lists where an answer lacks or changes something that the earlier one had. New fields are fine.
 func lost(path string, before, now any) (list []string) {
 	switch before := before.(type) {
@@ -111,7 +121,13 @@ func lost(path string, before, now any) (list []string) {
 			if field == "conformance" && value == "ok" && hasDoubt(now) {
 				value = "unchecked"
 			}
-			if !changing[field] {
+			if field == "gate" && value == "" { // until v0.8.0, it was only the half for deviations
+				value = now["unchecked_gate"]
+			}
+			if field == "blind_spots" && !slices.ContainsFunc(value.([]any), isAdoption) { // nor did one stand for possible deviations
+				now[field] = slices.DeleteFunc(now[field].([]any), isAdoption)
+			}
+			if !changing[field] && !followsAdoption(now, field) {
 				list = append(list, lost(path+"."+field, value, now[field])...)
 			}
 		}

@@ -176,7 +176,7 @@ func TestMappingIsComparedWithItsSpecification(t *testing.T) {
 	for _, c := range []struct{ spec, step, settings, want string }{
 		{spec: judges, step: `action: '"fetc"', state: '"Active"'`, want: `m.yaml:3: action: the specification job has no action "fetc" (did you mean "fetch"?)|no state "Active" (did you mean "active"?)`},
 		{spec: judges, step: `state: '{1: "new", 2: "purged"}[e.n]', from: 'e.?old.orValue("")'`, want: `no state "purged" (it has "active", "done" and "new")`},
-		{step: `state: 'e.ok ? "purged" : "activ"'`, want: `no state "activ"`},
+		{spec: "model: learned\n", step: `state: 'e.ok ? "purged" : "activ"'`, want: `no state "activ"`},
 		{spec: judges, step: `action: e.a, begins: 'e.a in ["start", "fecth"]', when: 'e.a in ["start", "fetch", "purge"] && e.b == "x"'`, want: `when: the specification job has no action "purge"|begins: the specification job has no action "fecth"`},
 		{spec: judges, step: `state: e.s, when: e.s != "debug" && e.s != "don"`, want: `no state "don"`},
 		{spec: judges, step: `state: e.s`, settings: "on_delete: {action: purge}", want: `m.yaml:4: on_delete: the specification job has no action "purge"`},

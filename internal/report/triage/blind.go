@@ -147,7 +147,7 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 	list = slices.Concat(list, sourcesBehind(f.Watermarks, req, now), sourcesLeavingOut(f.Watermarks), f.uncheckedOutcomes(req, now))
 	list = append(list, sourcesInProgress(f.Watermarks, req, now)...)
 	for _, c := range resp.Checked {
-		list = slices.Concat(list, f.timeSpots(c.Spec, req), f.restoredSpots(c.Spec, req), f.unknownPastSpots(c.Spec, list, req, resp.Checked))
+		list = slices.Concat(list, f.timeSpots(c.Spec, req), f.restoredSpots(c.Spec, req), f.unknownPastSpots(c.Spec, list, req, resp.Checked, now))
 		newest := f.Specs[c.Spec].newest()
 		list = append(list, f.heldSpots(c, req, now)...)
 		if c.Pending > 0 {

@@ -42,10 +42,6 @@ func (s Spec) beginningOf(b *spexv1.BlindSpot) *timestamppb.Timestamp {
 		return b.LastTime
 	case OlderVersion:
 		applied = s.newest().Applied
-	case NoSteps:
-		if len(s.Versions) > 0 {
-			applied = s.Versions[len(s.Versions)-1].Applied
-		}
 	case RuleNeverRan, RuleCannotFail:
 		for _, v := range s.Versions {
 			if HasRule(v.Definition, s.newest().rule(b.Rule)) {
@@ -89,7 +85,7 @@ func (f ListInput) addBlindSpots(resp *spexv1.ListDeviationsResponse, req *spexv
 		b.Instances = f.instancesInDoubt(b)
 	}
 	for _, b := range spots {
-		f.coverByAdoption(b, spots)
+		f.coverByAdoption(b, spots, now)
 		if b.State == Open || b.State == Back {
 			resp.BlindSpots = append(resp.BlindSpots, b)
 		} else {

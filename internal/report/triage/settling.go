@@ -113,12 +113,12 @@ func IsCondition(b *spexv1.BlindSpot) bool {
 
 // HasSettled reports whether a condition that has been listed without a break for some time is unlikely to pass by itself. Steps and
 // findings that only wait never settle as such: they end as a verdict, or as another blind spot.
-func HasSettled(b *spexv1.BlindSpot, listedFor time.Duration, now time.Time) bool {
+func HasSettled(b *spexv1.BlindSpot, listedFor time.Duration) bool {
 	switch {
 	case b.GetGroup() == groupWait:
 		return false
-	case b.GetKind() == NoSteps && now.Sub(b.GetFirstTime().AsTime()) < maxQuietTime: // the specification is new
-		return false
+	case b.GetKind() == NoSteps && b.GetFirstTime() == nil: // the specification may be new
+		return listedFor >= maxQuietTime
 	case b.GetTask() == taskWait, b.GetKind() == OlderVersion: // a restart, a failover or a migration may be under way
 		return listedFor >= settle.Longest
 	}
@@ -134,7 +134,7 @@ func (f ListInput) heldSpots(c *spexv1.Checked, req *spexv1.ListDeviationsReques
 		return nil
 	}
 	text := fmt.Sprintf("Not judged yet, since earlier steps have not arrived: %s.", wording.Count(c.Held, "held step"))
-	spots := []*spexv1.BlindSpot{{Kind: Held, Count: c.Held, Text: text, Where: "held > 0", FirstTime: c.HeldSince}}
+	spots := []*spexv1.BlindSpot{{Kind: Held, Count: c.Held, Text: text, Where: "held > 0"}}
 	if isGate && now.Sub(since) < cmp.Or(f.SettleTime, settle.Quiet) {
 		text = "The earlier steps of held steps may still come: try again in a moment."
 		spots = append(spots, &spexv1.BlindSpot{Kind: Unsettled, Since: timestamppb.New(now.Add(settle.Quiet)), Text: text})

@@ -52,7 +52,7 @@ func (p unknownPast) cases() (n uint64) {
 // unknownPastSpots returns the blind spots of the kinds Adoption and Unseen for a specification, if the past has left a rule open for a
 // further instance in the time range of req. others has the possible deviations of that time.
 func (f ListInput) unknownPastSpots(
-	spec string, others []*spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked,
+	spec string, others []*spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked, now time.Time,
 ) (list []*spexv1.BlindSpot) {
 	for _, kind := range []string{Adoption, Unseen} {
 		past := f.unknownPastOf(kind, spec)
@@ -62,16 +62,19 @@ func (f ListInput) unknownPastSpots(
 			past.instances[rule] = n - min(n, ofRule.first)
 			young.after = max(young.after, ofRule.after)
 		}
-		for _, b := range others {
-			if rule := b.Possible.GetRule(); kind == Adoption && b.Spec == spec && f.comesOfAdoption(b) && !f.Specs[spec].isRemoved(rule) {
-				past.parts = append(past.parts, b)
-				past.instances[rule] = max(past.instances[rule], b.Count)
-			}
-		}
-		b := &spexv1.BlindSpot{Kind: kind, Spec: spec, Count: past.cases(), Where: "size(unchecked_rules) > 0"}
+		b := &spexv1.BlindSpot{Kind: kind, Spec: spec, Where: "size(unchecked_rules) > 0"}
 		addCases(b, past.parts, 0, young)
 		b.Occurrences = slices.CompactFunc(b.Occurrences, func(o, p *spexv1.Occurrence) bool { return o.Instance == p.Instance && o.Seq == p.Seq })
-		if b.Count == 0 || b.LastTime != nil && nanos(b.LastTime) < nanos(req.GetSince()) {
+		for _, p := range others {
+			if rule := p.Possible.GetRule(); kind == Adoption && p.Spec == spec && f.comesOfAdoption(p, now) {
+				past.instances[rule] = max(past.instances[rule], p.Count)
+				b.LastTime = Timestamp(max(nanos(b.LastTime), nanos(p.LastTime)))
+				if precedes(nanos(p.FirstTime), nanos(b.FirstTime)) {
+					b.FirstTime = p.FirstTime
+				}
+			}
+		}
+		if b.Count = past.cases(); b.Count == 0 || b.LastTime != nil && nanos(b.LastTime) < nanos(req.GetSince()) {
 			continue
 		}
 		names := slices.Sorted(maps.Keys(past.instances))
@@ -91,16 +94,23 @@ func (f ListInput) unknownPastSpots(
 	return list
 }
 
-// comesOfAdoption reports whether a blind spot is a possible deviation from a rule that only the steps before an adoption cause. Spex
-// cannot say that if pruning may have lost these steps.
-func (f ListInput) comesOfAdoption(b *spexv1.BlindSpot) bool {
-	return b.Possible.GetReason() == missingstep.Adoption && b.Possible.GetRule() != "" && f.pruningLossOf(b).instances == 0
+// comesOfAdoption reports whether the adoption stands for a blind spot: it is a possible deviation from a rule that only the steps before an
+// adoption cause, and has no mark of its own that holds. Spex cannot name that cause if pruning may have lost the steps.
+func (f ListInput) comesOfAdoption(b *spexv1.BlindSpot, now time.Time) bool {
+	s, rule := f.Specs[b.Spec], b.Possible.GetRule()
+	if b.Possible.GetReason() != missingstep.Adoption || rule == "" || s.isRemoved(rule) || f.pruningLossOf(b).instances > 0 {
+		return false
+	}
+	d := AsDeviation(b)
+	d.Triage = nil // b may have been judged already
+	s.judgePossible(d, b, now)
+	return isOpenOrBack(d) && s.decision(b.Id).GetState() != Open
 }
 
-// coverByAdoption lets the blind spot of the kind Adoption among spots stand for b, if b comes of that adoption and nobody has marked it
-// open. b is then a note while the adoption fails the gate, and known once the adoption is marked. All must have their own states.
-func (f ListInput) coverByAdoption(b *spexv1.BlindSpot, spots []*spexv1.BlindSpot) {
-	if !f.comesOfAdoption(b) || !isOpenOrBack(AsDeviation(b)) || f.Specs[b.Spec].decision(b.Id).GetState() == Open {
+// coverByAdoption lets the blind spot of the kind Adoption among spots stand for b, if b comes of that adoption. b is then a note while the
+// adoption fails the gate, and known once the adoption is marked. The adoption must have its state.
+func (f ListInput) coverByAdoption(b *spexv1.BlindSpot, spots []*spexv1.BlindSpot, now time.Time) {
+	if !f.comesOfAdoption(b, now) {
 		return
 	}
 	i := slices.IndexFunc(spots, func(a *spexv1.BlindSpot) bool { return a.Kind == Adoption && a.Spec == b.Spec })

@@ -86,8 +86,11 @@ func TestWhatTheMarkOfAnAdoptionCovers(t *testing.T) {
 			},
 			[]string{"adoption fixed", "lacks_step known"},
 		},
+		"no mark is needed if that is known": {
+			func(a adopting) { a.mayBreak(unseenPast, 2); a.mark(LacksStep, Known, 3) }, []string{"lacks_step known"},
+		},
 		"not if that was marked open": {
-			func(a adopting) { a.mayBreak(unseenPast, 2); a.mark(Adoption, Fixed, 3); a.mark(LacksStep, Open, 4) }, []string{"adoption fixed", "lacks_step open!"},
+			func(a adopting) { a.mayBreak(unseenPast, 2); a.mark(Adoption, Fixed, 3); a.mark(LacksStep, Open, 4) }, []string{"lacks_step open!"},
 		},
 		"not what a gap causes": {
 			func(a adopting) { a.leavesOpen(2); a.mark(Adoption, Fixed, 3); a.mayBreak(missingstep.Gap, 4) }, []string{"adoption fixed", "lacks_step open!"},
