@@ -338,7 +338,8 @@ func TestWhoReadsTheStepsOfAnIdentifierWithoutAnInstance(t *testing.T) {
 			t.Errorf("a reader of %q sees the held steps %q, want %q", reader, got, want)
 		}
 	}
-	if got := fmt.Sprint(w.s.CountHeld("default", "order").Steps, w.s.CountHeld("default", "loan").Steps, w.s.CountHeld("default", "parcel").Steps); got != "3 2 1" {
+	held := func(spec string) uint64 { all, _ := w.s.CountHeld("default", spec); return all.Steps }
+	if got := fmt.Sprint(held("order"), held("loan"), held("parcel")); got != "3 2 1" {
 		t.Errorf("order, loan and parcel count %s held steps", got)
 	}
 	w.endHolds()

@@ -159,23 +159,37 @@ type HeldCount struct {
 	Since int64
 }
 
+// add counts a step that arrived at a time.
+func (c HeldCount) add(arrived int64) HeldCount {
+	return HeldCount{c.Steps + 1, min(cmp.Or(c.Since, arrived), arrived)}
+}
+
 // CountHeld counts the held steps of a namespace that may be meant for the specification spec, or all of them if spec is empty. A step whose
-// instance has yet to begin need not name its specification.
-func (s *Shard) CountHeld(namespace, spec string) (c HeldCount) {
+// instance has yet to begin need not name its specification. So bySpec counts each of them under all that it may be meant for, and under ""
+// if that is any.
+func (s *Shard) CountHeld(namespace, spec string) (all HeldCount, bySpec map[string]HeldCount) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
+	bySpec = map[string]HeldCount{}
 	s.held.Ascend(&heldSteps{key: machine.Key{Namespace: namespace}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace {
 			return false
 		}
 		for _, st := range h.steps {
-			if spec == "" || scopeOf(st.cmd).Has(spec) {
-				c = HeldCount{c.Steps + 1, min(cmp.Or(c.Since, st.arrived), st.arrived)}
+			scope := scopeOf(st.cmd)
+			if spec != "" && !scope.Has(spec) {
+				continue
+			}
+			if all = all.add(st.arrived); len(scope) == 0 || spec != "" {
+				scope = machine.SpecScope{spec}
+			}
+			for _, name := range scope {
+				bySpec[name] = bySpec[name].add(st.arrived)
 			}
 		}
 		return true
 	})
-	return c
+	return all, bySpec
 }
 
 // CountPending counts the steps of a namespace that await the verdict of a learned model, by the name of their specification.

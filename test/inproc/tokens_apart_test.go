@@ -40,6 +40,33 @@ func twoTeams(t *testing.T) (admin, carts, loans *client.Client) {
 	return admin, writer("cart"), writer("loan")
 }
 
+func TestATokenForOneSpecificationSeesItsHeldSteps(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		admin, carts, loans := twoTeams(t)
+		wantHeld := func(cl *client.Client, spec string, want uint64) {
+			t.Helper()
+			resp, err := cl.FindDeviations(t.Context(), &spexv1.ListDeviationsRequest{Spec: spec})
+			var held uint64
+			for _, b := range resp.GetBlindSpots() {
+				if b.GetKind() == "held" {
+					held += b.GetCount()
+				}
+			}
+			if err != nil || held != want {
+				t.Errorf("the list of %q has %d held steps, want %d: %v", spec, held, want, err)
+			}
+		}
+		step(t, carts, "a", "ping", "right", client.WithAfter(client.Begin))
+		wantHeld(admin, "", 1)
+		wantHeld(carts, "", 1)
+		wantHeld(carts, "cart", 1)
+		wantHeld(loans, "", 0)
+		step(t, admin, "b", "ping", "right", client.WithAfter(client.Begin)) // it may be anybody's
+		wantHeld(carts, "", 2)
+		wantHeld(loans, "loan", 1)
+	})
+}
+
 func TestAHeldStepFailsOnlyTheGateOfItsSender(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		admin, carts, loans := twoTeams(t)

@@ -191,6 +191,9 @@ func keepWithin(f *triage.ListInput, specs []string) {
 	f.Accounts = slices.DeleteFunc(f.Accounts, func(a *spexv1.Account) bool { return foreign(a.GetSpec()) })
 	f.BlindSpots = slices.DeleteFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return foreign(b.GetSpec()) })
 	for _, b := range f.BlindSpots {
+		if b.GetKind() == triage.Held { // in place of the count for the whole namespace
+			f.Checked = append(f.Checked, &spexv1.Checked{Held: b.GetCount(), HeldSince: b.GetFirstTime()})
+		}
 		if b.GetSpec() == "" {
 			b.Occurrences, b.Example = nil, &spexv1.Occurrence{Time: b.GetExample().GetTime()}
 		}

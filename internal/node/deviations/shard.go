@@ -94,7 +94,7 @@ func (r reader) read(catalog *catalog.Catalog, most int, now time.Time) *spexv1.
 	for _, d := range leftOut.learned {
 		r.countPart(catalog, d)
 	}
-	resp.BlindSpots = append(resp.BlindSpots, r.countInstances(catalog, states)...)
+	resp.BlindSpots = slices.Concat(resp.BlindSpots, r.countInstances(catalog, states), r.countHeld())
 	if req.GetSettling() != nil {
 		r.settle(catalog, resp, entries, now, lastReport)
 	}
@@ -415,10 +415,19 @@ func (r reader) countInstances(catalog *catalog.Catalog, states []fsm.StateCount
 			r.of(name).Pending = n
 		}
 	}
-	if held := r.shard.CountHeld(r.req.GetNamespace(), r.req.GetSpec()); held.Steps > 0 {
-		r.of("").Held, r.of("").HeldSince = held.Steps, triage.Timestamp(held.Since)
-	}
 	return older
+}
+
+// countHeld counts the held steps, and returns them by specification for a caller who may see only some.
+func (r reader) countHeld() (parts []*spexv1.BlindSpot) {
+	all, bySpec := r.shard.CountHeld(r.req.GetNamespace(), r.req.GetSpec())
+	if all.Steps > 0 {
+		r.of("").Held, r.of("").HeldSince = all.Steps, triage.Timestamp(all.Since)
+	}
+	for name, held := range bySpec {
+		parts = append(parts, &spexv1.BlindSpot{Kind: triage.Held, Spec: name, Count: held.Steps, FirstTime: triage.Timestamp(held.Since)})
+	}
+	return parts
 }
 
 // inTime returns how many steps of a tally came in the time of the request. It is exact to the minute for the last day, and to the
