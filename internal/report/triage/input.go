@@ -38,8 +38,7 @@ func AddInput(resp *spexv1.ListDeviationsResponse, b *spexv1.BlindSpot) {
 		return
 	}
 	resp.BlindSpots = append(resp.BlindSpots, b)
-	s.Gate = Decide(WholeGate(), Scope{}, resp).Text()
-	s.UncheckedGate = Decide(Gates{Unchecked: true}, Scope{}, resp).Text()
+	setGate(resp)
 }
 
 // knownClauses stands in a headline before the clauses of the blind spots that are known.

@@ -60,10 +60,14 @@ func (f ListInput) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.List
 	if s.NothingChecked {
 		s.Gate = "nothing was checked: " + why // Decide takes the words from here
 	}
-	whole := &spexv1.ListDeviationsResponse{Summary: s, Checked: resp.Checked, BlindSpots: resp.BlindSpots}
-	s.Gate = Decide(WholeGate(), Scope{}, whole).Text()
-	s.UncheckedGate = Decide(Gates{Unchecked: true}, Scope{}, whole).Text()
+	setGate(&spexv1.ListDeviationsResponse{Summary: s, Checked: resp.Checked, BlindSpots: resp.BlindSpots, MarkedBlindSpots: resp.MarkedBlindSpots})
 	return s
+}
+
+// setGate says in the summary of a response why its gate fails.
+func setGate(resp *spexv1.ListDeviationsResponse) {
+	resp.Summary.Gate = Decide(WholeGate(), Scope{}, resp).Text()
+	resp.Summary.UncheckedGate = Decide(Gates{Unchecked: true}, Scope{}, resp).Text()
 }
 
 // WithoutKind removes the blind spots of a kind from a response, and from its headline and its gates.
@@ -75,8 +79,7 @@ func WithoutKind(resp *spexv1.ListDeviationsResponse, kind string) {
 	before := clauses()
 	resp.BlindSpots = slices.DeleteFunc(resp.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == kind })
 	s.Headline = strings.Replace(s.Headline, before, clauses(), 1)
-	s.Gate = Decide(WholeGate(), Scope{}, resp).Text()
-	s.UncheckedGate = Decide(Gates{Unchecked: true}, Scope{}, resp).Text()
+	setGate(resp)
 }
 
 // stateCountsText says how many deviations are in each state, as in "3 deviations (1 back, 2 more known)".
