@@ -48,7 +48,7 @@ func (c *Client) TrySpecification(ctx context.Context, s *typesv1.Specification,
 // ChangeRollout begins, finishes or aborts a rollout in the namespace of the client. It moves no instance: unless the Where of the result
 // is empty, pass it to MigrateMatching. It needs the role owner, and may be repeated.
 func (c *Client) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRequest) (*spexv1.ChangeRolloutResponse, error) {
-	req = &spexv1.ChangeRolloutRequest{Namespace: c.opts.Namespace, Spec: req.GetSpec(), Action: req.GetAction(), Document: req.GetDocument()}
+	req = &spexv1.ChangeRolloutRequest{Namespace: c.opts.Namespace, Spec: req.GetSpec(), Action: req.GetAction(), Document: req.GetDocument(), Prune: req.GetPrune()}
 	resp, err := unary(ctx, c, call{name: "ChangeRollout", write: true}, req,
 		func(ep *endpoint) rpc[spexv1.ChangeRolloutRequest, spexv1.ChangeRolloutResponse] {
 			return spexv1.NewRolloutServiceClient(ep.conn).ChangeRollout

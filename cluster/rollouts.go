@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/internal/wire/callctx"
 )
 
@@ -26,8 +27,7 @@ const (
 type watchedRollout struct {
 	newest catalog.SpecView
 	due    time.Time
-	// stuck is the result of the last sweep.
-	stuck uint64
+	swept  models.Swept
 }
 
 // rolloutLoop ends the rollouts that end by themselves, and moves the instances of ended ones, while this node leads the catalog.
@@ -86,8 +86,7 @@ func (c *catalogReplica) tendRollout(ctx context.Context, w *watchedRollout, now
 		}
 		c.node.log.Info("a rollout has ended by itself", "namespace", key.Namespace, "spec", key.Name)
 	}
-	var more bool
-	if w.stuck, more = service.Sweep(ctx, key, w.stuck); more {
+	if service.Sweep(ctx, key, &w.swept) {
 		return sweepEvery
 	}
 	return sweepRarely

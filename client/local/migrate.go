@@ -14,6 +14,11 @@ func (e *engine) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstan
 	if err := api.CheckMigrate(req); err != nil {
 		return nil, clientError(err)
 	}
+	return e.migrate(ctx, req)
+}
+
+// migrate is MigrateInstances for a request that needs no check.
+func (e *engine) migrate(ctx context.Context, req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error) {
 	after, err := openToken(moveToken, req.PageToken)
 	if err != nil {
 		return nil, clientError(err)

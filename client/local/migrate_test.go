@@ -25,7 +25,8 @@ func TestRetentionReachesFinishedInstances(t *testing.T) {
 			must(m.Transition(ctx, fmt.Sprint(i), "deliver", "", client.WithEventTime(time.Now().Add(-time.Duration(i)*time.Hour))))(t)
 		}
 		time.Sleep(30 * time.Minute)
-		must(m.ApplyYAML(ctx, "parcel.yaml", []byte(parcel+"prune_timeout: 10m\nprunable_states: terminal\n")))(t)
+		pruning := must(spec.Parse("parcel.yaml", []byte(parcel+"prune_timeout: 10m\nprunable_states: terminal\n")))(t)
+		must(m.ApplyWith(ctx, pruning.Proto(), &spexv1.ApplyOptions{KeepInstances: true}))(t)
 		left := func() (n int) {
 			synctest.Wait()
 			for _, err := range m.List(ctx, client.ListFilter{}) {

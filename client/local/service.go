@@ -32,7 +32,7 @@ func (e *engine) newService() *models.Service {
 		// Only a failure of the engine keeps a model from learning again, and the caller must know of that.
 		StillSealing: func(_ machine.SpecKey, _, failure error) error { return failure },
 		Gather:       e.gather, Deviations: e.ListDeviations,
-		Count: e.countStates, List: e.ListInstances, Migrate: e.MigrateInstances,
+		Count: e.countStates, List: e.ListInstances, Migrate: e.migrate,
 		DeviatingSteps: func(_ context.Context, namespace, spec string) ([]*peerv1.DeviatingSteps, bool) {
 			return models.DeviatingSteps(e.shard, namespace, spec), true
 		},

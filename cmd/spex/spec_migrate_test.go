@@ -9,7 +9,7 @@ import (
 
 func TestApplySaysWhatANewRetentionNeeds(t *testing.T) {
 	const parcel = "name: parcel\nmodel: specification\ntransitions: [[sent, deliver, delivered]]\n"
-	const pruned, advice = parcel + "prune_timeout: 30d\nprunable_states: terminal\n", "does not reach 1 instance of other versions: see 'spex spec migrate parcel'"
+	const pruned, advice = parcel + "prune_timeout: 30d\nprunable_states: terminal\n", "does not reach 1 instance of other versions: 'spex spec apply --yes'"
 	sh := newShell(startServer(t))
 	apply := func(document string) string {
 		sh.stdin = document

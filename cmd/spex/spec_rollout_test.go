@@ -158,10 +158,20 @@ func TestRollout(t *testing.T) {
 		s.with(keeps+"30d").says(cli.ExitOK, apply, "moved 2 instances")
 		s.with(keeps+"1ms").says(cli.ExitFailed, apply, `such as "over"`, "--yes")
 		s.says(cli.ExitOK, "spec list", "sale 2")
-		s.says(cli.ExitOK, "spec apply --finish-after 1h -", "version 3 applied", "moved 1 instance", "does not reach 1 instance", "--yes")
-		s.says(cli.ExitOK, apply, "unchanged", "--yes")
+		s.says(cli.ExitOK, "spec apply --finish-after 1h -", "version 2 unchanged", "the retention stays", "--yes")
+		s.says(cli.ExitOK, "spec apply --migrate=false -", "does not reach 2 instances", "--yes")
+		s.says(cli.ExitOK, apply, "unchanged", "moved 1 instance", "does not reach 1 instance", "--yes")
+		s.says(cli.ExitFailed, "spec migrate sale", "would prune 1 instance", "--yes")
+		s.says(cli.ExitOK, `spec migrate sale --where 'meta.shop == "Bonn"'`, "moved 0 instances")
 		s.says(cli.ExitOK, "instance get over")
 		s.says(cli.ExitOK, "spec apply --yes -", "1 past the prune_timeout")
+	})
+	run("a migration prunes with a yes", func(s rollingShop) {
+		s.takes("old", "ship", "sign")
+		s.sh.stdin = "name: sale\nmodel: learned\n" + saleShips + "prunable_states: all\nprune_timeout: 1ms"
+		s.says(cli.ExitOK, apply, "see 'spex spec migrate sale'")
+		s.says(cli.ExitFailed, "spec migrate sale", "would prune 1 instance")
+		s.says(cli.ExitOK, "spec migrate --yes sale", "1 past the prune_timeout")
 	})
 	run("the old file turns an unattended rollout around", func(s rollingShop) {
 		s.with(salePacks).says(cli.ExitOK, "spec apply --finish-after 1h -", "ends by itself")
@@ -198,16 +208,22 @@ func TestRollout(t *testing.T) {
 		const rules = "rules: [{name: packed, action: sign, require: count.pack == 1}]"
 		s.with(salePacks+rules).says(cli.ExitOK, beginSale, `not checked meanwhile: rule "packed"`)
 		s.says(cli.ExitOK, "deviations", `Not checked meanwhile: rule "packed"`)
-		for _, id := range []string{"stays", "migrates", "joins"} {
+		for _, id := range []string{"unchecked", "joins"} {
 			s.takes(id, "init", "pay", "ship")
 		}
-		s.says(cli.ExitOK, finishSale, "4 running instances stayed")
-		s.says(cli.ExitOK, "deviations", `keep its version 2: rule "packed"`)
-		s.takes("stays", "sign")
-		s.says(cli.ExitOK, `spec migrate sale --where 'id == "migrates"'`, "1 with unchecked rules")
-		s.takes("migrates", "sign")
+		s.says(cli.ExitOK, finishSale, "moved 3 instances", "2 with unchecked rules")
+		s.says(cli.ExitOK, "instance transition unchecked sign", "was not checked")
 		s.with(saleWeighs+rules).says(cli.ExitOK, beginSale)
 		s.takes("joins", "weigh", "sign")
+	})
+	run("a new rule does not judge an old way that stays allowed", func(s rollingShop) {
+		const rules = "rules: [{name: packed, action: sign, require: count.pack == 1}]"
+		s.with(strings.Replace(salePacks, "]]", "], [paid, ship, sent]]", 1)+rules).says(cli.ExitOK, apply, "a rollout is open")
+		s.takes("stays", "init", "pay", "ship")
+		s.says(cli.ExitOK, finishSale, "2 running instances stayed")
+		s.says(cli.ExitOK, "deviations", `keep its version 2: rule "packed"`)
+		s.says(cli.ExitNo, gate, "cannot move to the newest version")
+		s.takes("stays", "sign")
 	})
 	run("an instance that lacks a step keeps both ways", func(s rollingShop) {
 		s.with(salePacks).says(cli.ExitOK, beginSale)
@@ -246,12 +262,14 @@ func TestRollout(t *testing.T) {
 		s.with(saleWeighs+fmt.Sprintf(limit, 2)).says(cli.ExitOK, beginSale)
 		s.takes("a", "weigh", "!weigh")
 	})
-	run("shorter times neither accuse nor delete", func(s rollingShop) {
+	run("shorter times accuse nobody, and delete only with a yes", func(s rollingShop) {
 		s.takes("over", "init", "pay", "ship", "sign")
 		s.takes("moves", "init")
-		s.with(salePacks+"timeouts: {paid: 1ms}\nprune_timeout: 1ms\nprunable_states: terminal").says(cli.ExitOK, beginSale, `the timeout in "paid"`)
+		s.with(salePacks+"timeouts: {paid: 1ms}\nprune_timeout: 1ms\nprunable_states: terminal").says(cli.ExitFailed, beginSale, "--yes")
+		s.says(cli.ExitOK, beginSale+" --yes", `the timeout in "paid"`)
+		s.says(cli.ExitOK, "instance get over")
 		s.takes("ends", "init", "pay", "ship", "sign")
-		s.says(cli.ExitOK, finishSale, "moved 1 instance", "1 running instance stayed", "does not reach 3 instances")
+		s.says(cli.ExitOK, finishSale, "moved 3 instances", "1 running instance stayed", "does not reach 1 instance")
 	})
 	run("other files meanwhile", func(s rollingShop) {
 		s.with(salePacks).says(cli.ExitOK, beginSale)

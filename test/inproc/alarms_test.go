@@ -152,8 +152,12 @@ prunable_states: all
 transitions: [[booked, collect, out], [out, return, back], [back, refund, back]]
 rules: [{name: refunded-once, action: refund, require: count.refund == 0}]
 `
+	begin := func(d rentalDesk, file string) {
+		d.must(d.Delete(d.t.Context(), "good")) // it would keep a version without refunds
+		d.specify(file)
+	}
 	atTheDesk(t, "refunds", func(d rentalDesk) {
-		d.specify(pruning)
+		begin(d, pruning)
 		d.collect("a")
 		step(d.t, d.Client, "a", "return", "")
 		step(d.t, d.Client, "a", "refund", "")
@@ -177,7 +181,7 @@ rules: [{name: refunded-once, action: refund, require: count.refund == 0}]
 		d.lists("rule_never_ran open, adoption fixed")
 	})
 	atTheDesk(t, "not if only finished instances are pruned", func(d rentalDesk) {
-		d.specify(strings.Replace(pruning, "prunable_states: all", "prunable_states: terminal", 1))
+		begin(d, strings.Replace(pruning, "prunable_states: all", "prunable_states: terminal", 1))
 		adopt := func(id string) {
 			time.Sleep(15 * time.Second)
 			step(d.t, d.Client, id, "refund", "back", client.WithAdopt("rental"), client.WithFromState("back"))
@@ -189,7 +193,7 @@ rules: [{name: refunded-once, action: refund, require: count.refund == 0}]
 		d.lists("adoption fixed")
 	})
 	atTheDesk(t, "not before anything can have been pruned", func(d rentalDesk) {
-		d.specify(pruning)
+		begin(d, pruning)
 		for _, id := range []string{"a", "b"} {
 			step(d.t, d.Client, id, "refund", "back", client.WithAdopt("rental"), client.WithFromState("back"))
 		}

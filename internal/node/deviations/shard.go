@@ -20,6 +20,7 @@ import (
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -383,25 +384,26 @@ func sumOf(course []int64) uint64 {
 // countInstances adds what exists, is overdue, or waits. It returns the instances that the newest rules do not reach, and
 // those that could be accused of what the newest version allows.
 func (r reader) countInstances(catalog *catalog.Catalog, states []fsm.StateCount) (older []*spexv1.BlindSpot) {
-	misses := map[machine.SpecKey]func(state string) bool{}
+	behind := map[machine.SpecKey]func(state string, instances uint64) []*spexv1.BlindSpot{}
 	exposed := map[machine.SpecKey]func(state string) bool{}
 	for _, s := range states {
 		if catalog.Deleted(s.Spec) || cmp.Or(r.req.GetSpecVersion(), s.Spec.Version) != s.Spec.Version {
 			continue
 		}
 		c := r.of(s.Spec.Name)
-		s.Spec.Version = cmp.Or(s.Heir, s.Spec.Version)
+		if heir, ok := catalog.Spec(s.Spec.Namespace, s.Spec.Name, s.Heir); s.Heir != 0 && ok && (!lookup.Judges(heir.Definition) || lookup.New(heir.Definition).HasState(s.State)) {
+			s.Spec = heir.Key
+		}
 		own, known := catalog.Spec(s.Spec.Namespace, s.Spec.Name, s.Spec.Version)
-		if newest, _ := catalog.Spec(s.Spec.Namespace, s.Spec.Name, 0); known && newest.Key != own.Key && misses[s.Spec] == nil {
-			missed, settles := triage.Misses(own.Definition, newest.Definition), rollout.Settles(own.Definition, newest.Definition)
-			misses[s.Spec] = func(state string) bool { return missed(state) && !settles(state) }
+		if newest, _ := catalog.Spec(s.Spec.Namespace, s.Spec.Name, 0); known && newest.Key != own.Key && behind[s.Spec] == nil {
+			behind[s.Spec] = triage.OlderParts(own.Definition, newest.Definition)
 			exposed[s.Spec] = rollout.Exposed(own.Definition, newest.Definition)
 		}
 		if exposed[s.Spec] != nil && exposed[s.Spec](s.State) {
 			older = append(older, &spexv1.BlindSpot{Kind: triage.Exposed, Spec: c.Spec, Count: uint64(s.Instances)})
 		}
-		if misses[s.Spec] != nil && misses[s.Spec](s.State) {
-			older = append(older, &spexv1.BlindSpot{Kind: triage.OlderVersion, Spec: c.Spec, Count: uint64(s.Instances)})
+		if behind[s.Spec] != nil {
+			older = append(older, behind[s.Spec](s.State, uint64(s.Instances))...)
 		}
 		if c.Existing += uint64(s.Instances); s.Overdue > 0 {
 			if c.Overdue == nil {

@@ -1,6 +1,7 @@
 package models
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -45,7 +46,11 @@ func (n *Service) ApplySpecification(ctx context.Context, namespace string, s *t
 	}
 	var m *move
 	if a.moves {
-		m = n.planMove(ctx, a.versions, next, options.GetPrune())
+		var prune bool
+		if next, prune, err = n.settleRetention(ctx, a, next); err != nil {
+			return nil, err
+		}
+		m = n.planMove(ctx, a.versions, next, prune)
 		if err := a.check(m, next); err != nil {
 			return nil, err
 		}
@@ -69,11 +74,35 @@ func (n *Service) ApplySpecification(ctx context.Context, namespace string, s *t
 	resp.Notes = a.notes
 	if m != nil {
 		resp.Move = n.moveNowOrLater(ctx, m, resp)
-		resp.Notes = append(resp.Notes, m.notes()...)
 	} else if lookup.Judges(s) && len(a.versions) == 0 {
 		resp.Move = &spexv1.InstanceMove{}
 	}
 	return resp, nil
+}
+
+// settleRetention sees to it that the file in next prunes no instance at once without consent, now or at the end of its rollout. It refuses
+// the file, or returns another definition to apply. prune says whether instances may move regardless of their age.
+func (n *Service) settleRetention(ctx context.Context, a *application, next *typesv1.Specification) (_ *typesv1.Specification, prune bool, err error) {
+	file, inForce := fileOf(next), fileOf(a.versions.newest().Definition)
+	if a.options.GetPrune() || proto.Equal(file, inForce) {
+		return next, a.options.GetPrune() || a.versions.newest().Definition.GetRollout() != nil && next.GetRollout() == nil, nil
+	}
+	id, err := n.findExpired(ctx, a.versions, file)
+	switch {
+	case id == "" && err == nil:
+		return next, true, nil
+	case a.options.GetRefuseIfUnsafe():
+		return nil, false, cmp.Or(err, wouldPrune(file.Name, id))
+	}
+	// A program must start in any case.
+	kept := rollout.WithRetentionOf(file, inForce)
+	if proto.Equal(kept, file) {
+		return next, false, nil
+	}
+	*a = application{file: kept, options: a.options, versions: a.versions, level: a.level}
+	a.note("the retention stays as it is, since the new one could prune instances at once: to prune them, apply the file with 'spex spec apply --yes'")
+	next, err = a.choose()
+	return next, false, err
 }
 
 // An application decides what a file changes.
@@ -120,7 +149,7 @@ func (a *application) choose() (*typesv1.Specification, error) {
 			return newest.Definition, nil
 		}
 		// The cluster has taken the old code for gone, but it runs.
-		plan = rollout.Plan{From: file, To: newest.Definition, Number: a.versions.firstWith(file)}
+		plan = rollout.Plan{From: file, To: newest.Definition, Number: a.versions.earlier(file, newest.Definition)}
 	}
 	if a.options.GetWithoutRollout() || !rollout.Needed(plan.From, plan.To) {
 		return plan.To, nil
@@ -130,8 +159,7 @@ func (a *application) choose() (*typesv1.Specification, error) {
 
 // isOutdated reports whether a program applies a file that came before current. Such a file replaces nothing, since old replicas restart.
 func (a *application) isOutdated(current *typesv1.Specification) bool {
-	first := a.versions.firstWith(a.file)
-	if a.options.GetDeliberate() || first == 0 || first >= a.versions.firstWith(current) {
+	if a.options.GetDeliberate() || a.versions.earlier(a.file, current) == 0 {
 		return false
 	}
 	a.note("a later file stays in force: to go back to this one, apply it with 'spex spec apply'")
@@ -186,15 +214,11 @@ func (a *application) bridge(plan rollout.Plan, finishAfter *durationpb.Duration
 
 // check refuses a change that needs a decision, if somebody is there to take it. A program must start in any case.
 func (a *application) check(m *move, next *typesv1.Specification) error {
-	attended := a.options.GetRefuseIfUnsafe() && !proto.Equal(next, a.versions.newest().Definition)
-	switch name := a.file.GetName(); {
-	case attended && m.wouldPrune != "":
-		return invalid("nothing is applied, since this file would prune instances of %q at once, such as %q, and only a backup brings them back: "+
-			"count them with 'spex spec apply --dry-run --limit 0', and add --yes (in the API: prune) to prune them", name, m.wouldPrune)
+	switch {
 	case a.noBridge == nil || m.isEmpty():
-	case attended:
+	case a.options.GetRefuseIfUnsafe() && !proto.Equal(next, a.versions.newest().Definition):
 		return invalid("old code may take steps that this file forbids, and no rollout of %q can allow them, since %v. "+
-			"To forbid them at once, add --rollout=false (in the API: without_rollout)", name, a.noBridge)
+			"To forbid them at once, add --rollout=false (in the API: without_rollout)", a.file.GetName(), a.noBridge)
 	default:
 		a.note("the steps of old code are forbidden at once, since %v", a.noBridge)
 	}
@@ -203,12 +227,7 @@ func (a *application) check(m *move, next *typesv1.Specification) error {
 
 // describeRollout has the response compare the files, and not the version that joins them, and says how the rollout ends.
 func (a *application) describeRollout(resp *spexv1.ApplySpecificationResponse, both *typesv1.Specification) {
-	_, to, _ := rollout.Ends(both)
-	before := a.versions.newest().Definition
-	if before.GetRollout() != nil {
-		_, before, _ = rollout.Ends(before)
-	}
-	api.DescribeChange(resp, before, to)
+	api.DescribeChange(resp, fileOf(a.versions.newest().Definition), fileOf(both))
 	if suspended := both.Rollout.Suspended; len(suspended) > 0 {
 		a.note("not checked meanwhile: %s", triage.NameSuspended(suspended))
 	}

@@ -10,6 +10,7 @@
 // The node that takes the request decides which version becomes the newest (application.choose), and which instances follow it
 // (Service.planMove). It moves them with ordinary migrations, so the state machines know nothing of this. The catalog's leader ends the
 // rollouts that end by themselves (Service.FinishIfQuiet), and moves the instances that a rollout has left behind (Service.Sweep).
+// Those in a removed state get a lazy migration, so that the old version judges no step after they have left it.
 //
 // # Versions of a model
 //

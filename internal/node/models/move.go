@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -36,18 +36,15 @@ type move struct {
 	// counts has the instances from before the move, unless uncounted is set.
 	counts    []*spexv1.StateCount
 	uncounted bool
-	// keepsRetention is set if instances stay because the move could prune them. wouldPrune is one that it would prune.
-	keepsRetention bool
-	wouldPrune     string
+	// lazy has the rollout versions with instances in a state that the target lacks, if these may move as soon as they have left it.
+	lazy []uint64
 }
 
-// planMove selects the instances that move from some versions to target. Unless prune is set, none moves that would be pruned at once.
+// planMove selects the instances that move from some versions to target. Those that target would prune at once stay, unless prune is set.
 func (n *Service) planMove(ctx context.Context, versions history, target *typesv1.Specification, prune bool) *move {
 	m := &move{to: versions.newest().Key, awaited: map[uint64]func(string) bool{}}
-	others := slices.DeleteFunc(slices.Clone(versions), func(v catalog.SpecView) bool {
-		return !lookup.Judges(v.Definition) || !v.Model.Retiring && proto.Equal(v.Definition, target)
-	})
-	if len(others) == 0 || !lookup.Judges(target) {
+	others := versions.judgedBesides(target)
+	if len(others) == 0 {
 		return m
 	}
 	counting, cancel := withPatience(ctx)
@@ -55,6 +52,7 @@ func (n *Service) planMove(ctx context.Context, versions history, target *typesv
 	var err error
 	m.counts, err = n.countStates(counting, m.to)
 	m.uncounted = err != nil
+	table := lookup.New(target)
 	for _, v := range others {
 		inUse := slices.ContainsFunc(m.counts, func(c *spexv1.StateCount) bool { return c.SpecVersion == v.Key.Version })
 		if !inUse && !m.uncounted && v.Key != versions[0].Key {
@@ -71,32 +69,57 @@ func (n *Service) planMove(ctx context.Context, versions history, target *typesv
 		var held []string
 		for _, w := range waits {
 			if w.Limit == 0 {
-				term, held = term+" && state != "+strconv.Quote(w.State), append(held, w.State)
+				held = append(held, w.State)
 			} else {
 				term += fmt.Sprintf(" && (state != %q || event_age < duration(%q))", w.State, w.Limit)
 			}
 		}
-		if states := rollout.PrunedSooner(v.Definition, target); len(states) > 0 && !prune {
-			in, expired := inStates(states), fmt.Sprintf("age >= duration(%q)", target.GetPruneTimeout().AsDuration())
-			if id, err := n.findInstance(ctx, m.to, term+" && "+in+" && "+expired); id != "" || err != nil {
-				// The other finished instances stay too: if the time is a mistake, they would be pruned next.
-				term, held = term+" && !("+in+" && (terminal || "+expired+"))", append(held, states...)
-				m.keepsRetention, m.wouldPrune = true, max(m.wouldPrune, id)
-			}
+		if len(held) > 0 {
+			term += " && !(" + rollout.InStates(held) + ")"
+		}
+		expired := rollout.Expired(v.Definition, target)
+		if expired != "" && !prune {
+			term += " && !(" + expired + ")"
 		}
 		if longer := strings.TrimPrefix(m.where+" || "+term, " || "); len(longer) <= query.MaxBytes { // the others keep their instances
 			m.where, m.awaited[v.Key.Version] = longer, awaitedIn(v.Definition, target, held)
+		}
+		lacksState := func(c *spexv1.StateCount) bool { return c.SpecVersion == v.Key.Version && !table.HasState(c.State) }
+		if v.Definition.GetRollout() != nil && len(waits) == 0 && (expired == "" || prune) && slices.ContainsFunc(m.counts, lacksState) {
+			m.lazy = append(m.lazy, v.Key.Version)
 		}
 	}
 	return m
 }
 
-func inStates(states []string) string {
-	var quoted []string
-	for _, state := range states {
-		quoted = append(quoted, strconv.Quote(state))
+// findExpired returns the id of an instance that a move to target would prune at once, or "".
+func (n *Service) findExpired(ctx context.Context, versions history, target *typesv1.Specification) (string, error) {
+	count := sync.OnceValues(func() ([]*spexv1.StateCount, error) {
+		counting, cancel := withPatience(ctx)
+		defer cancel()
+		return n.countStates(counting, versions.newest().Key)
+	})
+	for _, v := range versions.judgedBesides(target) {
+		expired := rollout.Expired(v.Definition, target)
+		if expired == "" {
+			continue
+		}
+		counts, err := count()
+		if err != nil {
+			return "", err
+		} else if !slices.ContainsFunc(counts, func(c *spexv1.StateCount) bool { return c.SpecVersion == v.Key.Version }) {
+			continue
+		}
+		if id, err := n.findInstance(ctx, v.Key, fmt.Sprintf("spec_version == %d && %s", v.Key.Version, expired)); id != "" || err != nil {
+			return id, err
+		}
 	}
-	return "state in [" + strings.Join(quoted, ", ") + "]"
+	return "", nil
+}
+
+func wouldPrune(name, id string) error {
+	return invalid("nothing is applied, since this file would prune instances of %q that are past its retention already, such as %q, and only a backup "+
+		"brings them back: count them with 'spex spec apply --dry-run --limit 0', and add --yes (in the API: prune) to prune them", name, id)
 }
 
 // awaitedIn returns a function that reports whether a move from own to target concerns the instances in a state, unless that is held.
@@ -155,11 +178,17 @@ func (m *move) left(counts []*spexv1.StateCount) (sum uint64) {
 	return sum
 }
 
-func (m *move) notes() []string {
-	if !m.keepsRetention {
-		return nil
+// moveLazily has the instances of the versions in m.lazy move just before their first step in a state that the new version has. It moves
+// none now, and reports whether it has reached all shards.
+func (n *Service) moveLazily(ctx context.Context, m *move) (complete bool) {
+	for _, version := range m.lazy {
+		// A lazy migration would also take an instance whose missing step may have gone the other way.
+		id, err := n.findInstance(ctx, m.to, fmt.Sprintf("spec_version == %d && state_unknown", version))
+		if err != nil || id == "" && !n.pass(ctx, m.to, "false", []uint64{version}, &spexv1.InstanceMove{}) {
+			return false
+		}
 	}
-	return []string{"some instances keep their version, since the new retention could prune them at once: to prune them, apply the file with 'spex spec apply --yes'"}
+	return true
 }
 
 // moveNowOrLater moves instances to the version that was applied for as long as a request can wait, and leaves the rest to Later.
@@ -187,20 +216,20 @@ func (n *Service) run(ctx context.Context, m *move, sum *spexv1.InstanceMove) (d
 	if newest, _ := n.Catalog.Spec(m.to.Namespace, m.to.Name, 0); newest.Key != m.to { // that version has its own move
 		return true
 	}
-	if !n.pass(ctx, m, sum) {
+	if complete := n.pass(ctx, m.to, m.where, nil, sum); !n.moveLazily(ctx, m) || !complete {
 		return false
 	}
 	// An instance may have begun in the old version behind the first pass.
 	counts, err := n.countStates(ctx, m.to)
-	return err == nil && (m.left(counts) == 0 || n.pass(ctx, m, sum))
+	return err == nil && (m.left(counts) == 0 || n.pass(ctx, m.to, m.where, nil, sum))
 }
 
 // pass goes through the instances once, and reports whether it has reached all.
-func (n *Service) pass(ctx context.Context, m *move, sum *spexv1.InstanceMove) (complete bool) {
+func (n *Service) pass(ctx context.Context, to machine.SpecKey, where string, superseded []uint64, sum *spexv1.InstanceMove) (complete bool) {
 	complete = true
 	for token := ""; ; {
 		page, err := n.Migrate(ctx, &spexv1.MigrateInstancesRequest{
-			Namespace: m.to.Namespace, Spec: m.to.Name, SpecVersion: m.to.Version, Where: m.where, PageToken: token,
+			Namespace: to.Namespace, Spec: to.Name, SpecVersion: to.Version, Where: where, SupersededVersions: superseded, PageToken: token,
 		})
 		if err != nil {
 			return false
@@ -215,25 +244,38 @@ func (n *Service) pass(ctx context.Context, m *move, sum *spexv1.InstanceMove) (
 	}
 }
 
-// Sweep moves the instances that ended rollouts have left behind and that can move by now, as when they have left a removed state. stuck
-// is how many it has to leave although their state suits. Given that number, the next call reads no instance unless it has changed. more
+// Swept is what the sweeps towards one version have done, so that the next one reads no instance unless something has changed.
+type Swept struct {
+	// stuck is how many instances had to stay although their state suits, and lazy has the versions that move lazily.
+	stuck uint64
+	lazy  []uint64
+}
+
+// Sweep moves the instances that ended rollouts have left behind and that can move by now, as when they have left a removed state. more
 // is false if all that are left have finished.
-func (n *Service) Sweep(ctx context.Context, key machine.SpecKey, wasStuck uint64) (stuck uint64, more bool) {
+func (n *Service) Sweep(ctx context.Context, key machine.SpecKey, done *Swept) (more bool) {
 	versions := history(n.Catalog.Versions(key.Namespace, key.Name))
 	newest := versions.newest()
 	if newest.Definition == nil || newest.Definition.GetRollout() != nil {
-		return 0, true
+		return true
 	}
+	prune := versions.endedByItself() && proto.Equal(fileOf(versions[1].Definition), newest.Definition)
 	versions = slices.DeleteFunc(versions, func(v catalog.SpecView) bool { return v.Key != newest.Key && v.Definition.GetRollout() == nil })
-	m := n.planMove(ctx, versions, newest.Definition, false)
+	m := n.planMove(ctx, versions, newest.Definition, prune)
 	more = m.uncounted
 	for _, v := range versions[1:] {
 		table := lookup.New(v.Definition)
 		more = more || slices.ContainsFunc(m.counts, func(c *spexv1.StateCount) bool { return c.SpecVersion == v.Key.Version && !table.Final(c.State) })
 	}
-	left, sum := m.left(m.counts), &spexv1.InstanceMove{}
-	if left != 0 && left != wasStuck && !n.pass(ctx, m, sum) {
-		return 0, true
+	if !slices.Equal(m.lazy, done.lazy) && !n.moveLazily(ctx, m) {
+		return true
 	}
-	return left - min(left, sum.Moved), more
+	done.lazy = m.lazy
+	left, sum := m.left(m.counts), &spexv1.InstanceMove{}
+	if left != 0 && left != done.stuck && !n.pass(ctx, m.to, m.where, nil, sum) {
+		done.stuck = 0
+		return true
+	}
+	done.stuck = left - min(left, sum.Moved)
+	return more
 }

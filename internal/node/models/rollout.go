@@ -2,12 +2,14 @@ package models
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/internal/node/api"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/wire/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -25,18 +27,41 @@ func (h history) newest() (v catalog.SpecView) {
 	return v
 }
 
-// firstWith returns the lowest number of a version that is the file s or a rollout towards it, and 0 if there is none.
-func (h history) firstWith(s *typesv1.Specification) (first uint64) {
+// fileOf returns the new version of a rollout version, and any other version as it is.
+func fileOf(def *typesv1.Specification) *typesv1.Specification {
+	if def.GetRollout() != nil {
+		_, def, _ = rollout.Ends(def)
+	}
+	return def
+}
+
+// firstWith returns the lowest number of a version that is the same as the file s or a rollout towards it, and 0 if there is none.
+func (h history) firstWith(s *typesv1.Specification, same func(a, b *typesv1.Specification) bool) (first uint64) {
 	for _, v := range h {
-		def := v.Definition
-		if def.GetRollout() != nil {
-			_, def, _ = rollout.Ends(def)
-		}
-		if (first == 0 || v.Key.Version < first) && proto.Equal(def, s) {
+		if (first == 0 || v.Key.Version < first) && same(fileOf(v.Definition), s) {
 			first = v.Key.Version
 		}
 	}
 	return first
+}
+
+// earlier returns the number of the first version with a file, if that came before the file current, and else 0.
+func (h history) earlier(file, current *typesv1.Specification) uint64 {
+	same := func(a, b *typesv1.Specification) bool { return proto.Equal(a, b) }
+	if h.firstWith(file, same) == 0 && file.GetPruneTimeout() != nil { // it may have been applied without its retention
+		same = rollout.SameButForRetention
+	}
+	if first := h.firstWith(file, same); first < h.firstWith(current, same) {
+		return first
+	}
+	return 0
+}
+
+// judgedBesides returns the versions from which instances move to target when that is applied.
+func (h history) judgedBesides(target *typesv1.Specification) history {
+	return slices.DeleteFunc(slices.Clone(h), func(v catalog.SpecView) bool {
+		return !lookup.Judges(target) || !lookup.Judges(v.Definition) || !v.Model.Retiring && proto.Equal(v.Definition, target)
+	})
 }
 
 // endedByItself reports whether the newest version came by a rollout that nobody has ended before its time.
@@ -80,14 +105,27 @@ func (n *Service) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRe
 	if err != nil {
 		return nil, err
 	}
-	m := n.planMove(ctx, versions, next, false)
+	before := versions.newest().Definition
+	// Who opens a rollout decides about its retention, so its end moves all instances.
+	prune := req.Prune || before.GetRollout() != nil && next.GetRollout() == nil
+	if !prune && !proto.Equal(next, before) {
+		if id, err := n.findExpired(ctx, versions, fileOf(next)); err != nil {
+			return nil, err
+		} else if id != "" {
+			return nil, wouldPrune(req.Spec, id)
+		}
+	}
+	m := n.planMove(ctx, versions, next, prune)
 	applied, err := alone(ctx, n, func() (*spexv1.ApplySpecificationResponse, error) {
 		return n.introduce(ctx, req.Namespace, versions.newest(), next)
 	})
 	if err != nil {
 		return nil, err
 	}
-	applied.Notes = m.notes()
+	m.to.Version = applied.Version
+	now, cancel := withPatience(ctx)
+	defer cancel()
+	n.moveLazily(now, m) // a sweep makes up for a failure
 	return &spexv1.ChangeRolloutResponse{Applied: applied, Suspended: next.GetRollout().GetSuspended(), Where: m.where}, nil
 }
 

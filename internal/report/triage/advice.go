@@ -343,7 +343,13 @@ var guides = map[string]guide{
 	OlderVersion: {
 		task: taskSpecification, group: groupSpecification, marks: conditionMarks, unit: "instance",
 		title: "instances follow an older version", clause: "{amount} without the newest rules",
-		advice: "Run 'spex spec migrate NAME', or wait until these instances have finished.",
+		advice: "Run 'spex spec apply' with the newest file, or 'spex spec migrate NAME' if the model is learned.",
+	},
+	OlderVersion + " " + cannotMove: {
+		marks: conditionMarks, unit: "instance",
+		title: "instances cannot move to the newest version", clause: "{amount} without the newest rules",
+		advice: "Delete these instances once they take no more steps, or mark this known.",
+		more:   "The newest version lacks their state, or could accuse them of what their old code was allowed to do.",
 	},
 	Learning: {
 		task: taskSpecification, group: groupSpecification, marks: conditionMarks,
@@ -358,7 +364,7 @@ var guides = map[string]guide{
 	},
 	Suspended: {
 		task: taskSpecification, group: groupSpecification, title: "some checks were paused during the last rollout",
-		advice: "Run 'spex spec migrate NAME' if instances are listed as following an older version.",
+		advice: "Nothing needs doing, unless instances of an older version are listed too.",
 		more:   "Spex lists this until you apply the next version.",
 	},
 

@@ -162,20 +162,7 @@ func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.L
 		case c.Steps == 0, req.GetSince() == nil && req.GetUntil() == nil && now.Sub(last.AsTime()) > maxQuietTime:
 			add(NoSteps, c.Spec, 0, "The last step came at %s.", last.AsTime().Format("2006-01-02 15:04:05Z")).FirstTime = last
 		}
-		var older uint64
-		for _, b := range f.BlindSpots {
-			if b.Kind == OlderVersion && b.Spec == c.Spec {
-				older += b.Count
-			}
-		}
-		if older > 0 {
-			what := "transitions"
-			if slices.ContainsFunc(f.Specs[c.Spec].Versions, func(v *Version) bool { return Lacks(v.Definition, newest.Definition) }) {
-				what = "rules or timeouts"
-			}
-			add(OlderVersion, c.Spec, older, "The newest %s do not reach %s of older versions: see 'spex spec migrate'.", what,
-				wording.Count(older, "running instance")).Where = fmt.Sprintf("spec_version != %d && !terminal", newest.Number)
-		}
+		list = append(list, f.olderSpots(c.Spec)...)
 		if c.LastStepTime != nil && newest.Learning {
 			add(Learning, c.Spec, 0, "The model is still learning, so it accepts most steps without checking them: see 'spex model seal'.")
 		}

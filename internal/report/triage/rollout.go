@@ -152,9 +152,10 @@ func (f ListInput) adviseRollout(d *spexv1.DeviationInfo) {
 		d.Advice = "The newest version allows this."
 		return
 	}
-	d.Advice = fmt.Sprintf("The newest version allows this, and the change could still accuse %s of older versions. "+
-		"'spex spec migrate' moves them.",
-		wording.Count(exposed, "running instance"))
+	d.Advice = fmt.Sprintf("The newest version allows this, and the change could still accuse %s of older versions.", wording.Count(exposed, "running instance"))
+	if !slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Spec == d.Spec && b.Reason == cannotMove }) {
+		d.Advice += " 'spex spec migrate' moves them."
+	}
 }
 
 // enables reports whether this version allows the action of the forbidden step d in the state where another version has forbidden it. It

@@ -1,6 +1,8 @@
 package triage
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -8,6 +10,7 @@ import (
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rollout"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -68,9 +71,64 @@ func Lacks(version, newest *typesv1.Specification) bool {
 		}) || newest.GetTransitionTimeout() != nil && !proto.Equal(newest.GetTransitionTimeout(), version.GetTransitionTimeout())
 }
 
-// Misses returns a function that reports whether an instance of a version, in a state, may take steps that the newest version would
+// cannotMove is the reason of an OlderVersion whose instances stay although the newest file is applied.
+const cannotMove = "cannot_move"
+
+// maxNamedStates bounds the states in the expression that selects the instances of an OlderVersion.
+const maxNamedStates = 10
+
+// OlderParts returns a function that gives the internal parts for some instances of the version own that are in one state: one if newest
+// could judge them in another way, and else none.
+func OlderParts(own, newest *typesv1.Specification) func(state string, instances uint64) []*spexv1.BlindSpot {
+	differs, stuck := misses(own, newest), func(string) bool { return false }
+	if lookup.Judges(own) && lookup.Judges(newest) {
+		if stuck = rollout.Stuck(own, newest); own.GetRollout() != nil {
+			differs = rollout.Differs(own, newest)
+		} else {
+			missed, exposed := differs, rollout.Exposed(own, newest)
+			differs = func(state string) bool { return missed(state) || exposed(state) }
+		}
+	}
+	return func(state string, instances uint64) []*spexv1.BlindSpot {
+		if !differs(state) {
+			return nil
+		}
+		part := &spexv1.BlindSpot{Kind: OlderVersion, Spec: own.GetName(), Count: instances, Text: state}
+		if stuck(state) {
+			part.Reason = cannotMove
+		}
+		return []*spexv1.BlindSpot{part}
+	}
+}
+
+// olderSpots returns the blind spots for the instances of a specification that follow older versions.
+func (f ListInput) olderSpots(name string) (list []*spexv1.BlindSpot) {
+	newest, what := f.Specs[name].newest(), "transitions"
+	if slices.ContainsFunc(f.Specs[name].Versions, func(v *Version) bool { return Lacks(v.Definition, newest.Definition) }) {
+		what = "rules or timeouts"
+	}
+	for _, reason := range []string{"", cannotMove} {
+		b, states := &spexv1.BlindSpot{Kind: OlderVersion, Spec: name, Reason: reason}, map[string]bool{}
+		for _, part := range f.BlindSpots {
+			if part.Kind == OlderVersion && part.Spec == name && part.Reason == reason {
+				b.Count, states[part.Text] = b.Count+part.Count, true
+			}
+		}
+		if b.Count == 0 {
+			continue
+		}
+		b.Text = fmt.Sprintf("The newest %s do not reach %s of older versions.", what, wording.Count(b.Count, "instance"))
+		if b.Where = fmt.Sprintf("spec_version != %d", newest.Number); !states[""] && len(states) <= maxNamedStates {
+			b.Where += " && " + rollout.InStates(slices.Sorted(maps.Keys(states)))
+		}
+		list = append(list, b)
+	}
+	return list
+}
+
+// misses returns a function that reports whether an instance of a version, in a state, may take steps that the newest version would
 // find wrong: by a rule, by a timeout, or since it has removed their transition.
-func Misses(version, newest *typesv1.Specification) func(state string) bool {
+func misses(version, newest *typesv1.Specification) func(state string) bool {
 	table, lacks, removed := lookup.New(version), Lacks(version, newest), removedActions(version, newest)
 	return func(state string) bool {
 		if table.Final(state) && len(table.Staying(state)) == 0 {

@@ -1,8 +1,11 @@
 package rollout
 
 import (
+	"maps"
 	"slices"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/lookup"
@@ -14,37 +17,79 @@ import (
 // newest allows: a transition, a step that breaks a changed rule, or a longer stay.
 func Exposed(own, newest *typesv1.Specification) func(state string) bool {
 	old, next := newIndexedVersion(own), newIndexedVersion(newest)
-	changed := map[string]bool{} // the actions of the rules that are changed or gone
-	for _, r := range own.GetRules() {
-		if !next.hasRule(r) {
-			for _, action := range slices.Concat(r.Actions, r.Expect) {
-				changed[action] = true
-			}
-		}
-	}
-	var todo []string
-	sources := map[string][]string{}
-	for _, t := range newest.GetTransitions() {
-		sources[t.To] = append(sources[t.To], t.From)
-		_, forbidden := old.table.Find(transitionOf(t))
-		if forbidden != "" || changed[t.Action] {
-			todo = append(todo, t.From)
-		}
-	}
+	states := slices.Concat(old.stricterSteps(next), old.stricterTimeouts(next))
 	for _, state := range old.states {
-		isGone := !next.table.HasState(state) && !old.table.Final(state)
-		if isGone || next.table.HasState(state) && old.timeoutIn(state).stricter(next.timeoutIn(state)) {
-			todo = append(todo, state)
+		if !next.table.HasState(state) && !old.table.Final(state) {
+			states = append(states, state)
 		}
 	}
-	exposed := map[string]bool{}
-	for ; len(todo) > 0; todo = todo[1:] {
-		if state := todo[0]; !exposed[state] {
-			exposed[state] = true
-			todo = append(todo, sources[state]...)
-		}
-	}
+	exposed := next.before(states)
 	return func(state string) bool { return exposed[state] }
+}
+
+// stricterSteps returns the states of other in which v could find fault with a step that other allows.
+func (v *indexedVersion) stricterSteps(other *indexedVersion) (states []string) {
+	ruled := v.actionsOfRulesNotIn(other)
+	for _, t := range other.def.GetTransitions() {
+		if !v.allows(transitionOf(t)) || ruled[t.Action] {
+			states = append(states, t.From)
+		}
+	}
+	return states
+}
+
+// stricterTimeouts returns the states of both versions in which v could find fault with a stay that other allows.
+func (v *indexedVersion) stricterTimeouts(other *indexedVersion) []string {
+	return slices.DeleteFunc(slices.Clone(v.states), func(state string) bool {
+		return !other.table.HasState(state) || !v.timeoutIn(state).stricter(other.timeoutIn(state))
+	})
+}
+
+// actionsOfRulesNotIn returns the actions that are checked or expected by the rules of v which other lacks.
+func (v *indexedVersion) actionsOfRulesNotIn(other *indexedVersion) map[string]bool {
+	var actions []string
+	for _, r := range v.def.GetRules() {
+		if !other.hasRule(r) {
+			actions = slices.Concat(actions, r.Actions, r.Expect)
+		}
+	}
+	return setOf(actions)
+}
+
+// before returns some states, and those from which v leads to them.
+func (v *indexedVersion) before(states []string) map[string]bool {
+	sources := map[string][]string{}
+	for _, t := range v.def.GetTransitions() {
+		sources[t.To] = append(sources[t.To], t.From)
+	}
+	return reachable(states, sources)
+}
+
+// after returns some states, and those to which v leads from them by some of its transitions.
+func (v *indexedVersion) after(states []string, by func(spec.Transition) bool) map[string]bool {
+	targets := map[string][]string{}
+	for _, t := range v.def.GetTransitions() {
+		if by(transitionOf(t)) {
+			targets[t.From] = append(targets[t.From], t.To)
+		}
+	}
+	return reachable(states, targets)
+}
+
+func (v *indexedVersion) allows(t spec.Transition) bool {
+	_, forbidden := v.table.Find(t)
+	return forbidden == ""
+}
+
+func reachable(todo []string, next map[string][]string) map[string]bool {
+	found := map[string]bool{}
+	for ; len(todo) > 0; todo = todo[1:] {
+		if state := todo[0]; !found[state] {
+			found[state] = true
+			todo = append(todo, next[state]...)
+		}
+	}
+	return found
 }
 
 // Needed reports whether the compiled version to could accuse or refuse the code of the version from for what that code does.
@@ -87,16 +132,23 @@ func Movable(own, target *typesv1.Specification) (waits []Wait, ok bool) {
 		old, _, _ := Ends(own) // an old version that cannot be read lacks everything
 		oldCode = newIndexedVersion(old)
 	}
+	mayBeOpen := map[string]bool{} // the states in which a new deadline may be open
 	for _, r := range target.GetRules() {
-		needs := rules.NeedsOf(r)
-		// A migration to a rollout version leaves totals and deadlines unchecked if the code of another version may have caused them.
-		judgesPast := len(r.Expect)+len(r.ForEvery) > 0 || countsWhatLacks(r, oldCode)
-		if (leaves || enters) && !from.hasRule(r) && (!oldCode.readsMeta(needs.Meta) || judgesPast && !enters) {
+		switch {
+		case !leaves && !enters || from.hasRule(r):
+		case !oldCode.readsMeta(rules.NeedsOf(r).Meta):
 			return nil, false
+		case enters: // such a migration leaves totals and deadlines unchecked if the code of another version may have caused them
+		case len(r.ForEvery) > 0, countsWhatLacks(r, oldCode) && !tellsOldWay(r, oldCode, to):
+			return nil, false
+		case len(r.Expect) > 0 && !from.demands(r):
+			maps.Copy(mayBeOpen, from.awaiting(r))
 		}
 	}
 	for _, state := range to.states {
 		switch timeout := to.timeoutIn(state); {
+		case mayBeOpen[state]:
+			waits = append(waits, Wait{State: state})
 		case !from.table.HasState(state) || !timeout.stricter(from.timeoutIn(state)):
 		case timesOutFinished(oldCode, to, state):
 			waits = append(waits, Wait{State: state})
@@ -107,15 +159,37 @@ func Movable(own, target *typesv1.Specification) (waits []Wait, ok bool) {
 	return waits, true
 }
 
-// PrunedSooner returns the states of both versions in which target prunes instances sooner than own does.
-func PrunedSooner(own, target *typesv1.Specification) (states []string) {
-	from, to := newIndexedVersion(own), newIndexedVersion(target)
-	for _, state := range to.states {
-		if from.table.HasState(state) && to.retentionIn(state) < from.retentionIn(state) {
-			states = append(states, state)
+// demands reports whether v has the deadline r already, perhaps after further actions.
+func (v *indexedVersion) demands(r *typesv1.Rule) bool {
+	return slices.ContainsFunc(v.def.GetRules(), func(own *typesv1.Rule) bool {
+		wider := proto.CloneOf(r)
+		wider.Actions = extend(r.Actions, own.Actions)
+		return sameMeaning(own, wider)
+	})
+}
+
+// awaiting returns the states of v in which the deadline of the rule r may be open.
+func (v *indexedVersion) awaiting(r *typesv1.Rule) map[string]bool {
+	var opened []string
+	if slices.Contains(r.Actions, spec.Initialisation) {
+		opened = append(opened, v.def.GetInitialState())
+	}
+	for _, t := range v.def.GetTransitions() {
+		if slices.Contains(r.Actions, t.Action) {
+			opened = append(opened, t.To)
 		}
 	}
-	return states
+	return v.after(opened, func(t spec.Transition) bool { return len(r.Per) > 0 || !slices.Contains(r.Expect, t.Action) })
+}
+
+// tellsOldWay reports whether the history of an instance shows if old code has kept it from the new actions that the rule r of next counts.
+// It does if these actions change the state, and old code gets to the rule only by a transition that next lacks. A migration leaves the
+// totals unknown after such a transition, and rebuilds them otherwise.
+func tellsOldWay(r *typesv1.Rule, old, next *indexedVersion) bool {
+	shared := next.after([]string{next.def.GetInitialState()}, old.allows)
+	reachesRule := func(t *typesv1.Transition) bool { return shared[t.From] && slices.Contains(r.Actions, t.Action) }
+	leavesNoTrace := func(action string) bool { return old.lacks(action) && !next.table.Moves(action) }
+	return !slices.ContainsFunc(next.def.GetTransitions(), reachesRule) && !slices.ContainsFunc(rules.NeedsOf(r).Totals, leavesNoTrace)
 }
 
 // OldWay returns the transitions of a rollout version that only old code takes. Those that leave a removed state are not among them,
@@ -138,17 +212,37 @@ func OldWay(bridge, to *typesv1.Specification) (old []spec.Transition) {
 	return old
 }
 
-// Settles returns a function that reports whether nobody need migrate the instances of own in a state to newest, since own is a rollout
-// version. Either they have finished under its old version, or they lack no rule and move by themselves once newest has their state.
-func Settles(own, newest *typesv1.Specification) func(state string) bool {
-	from, _, err := Ends(own)
-	if own.GetRollout() == nil || err != nil {
-		return func(string) bool { return false }
-	}
-	old, both, next := newIndexedVersion(from), newIndexedVersion(own), newIndexedVersion(newest)
-	sameRules := !slices.ContainsFunc(newest.GetRules(), func(r *typesv1.Rule) bool { return !both.hasRule(r) })
+// Stuck returns a function that reports whether applying newest may leave instances of own in a state where they are, since newest lacks
+// the state or could accuse them of what their code was allowed to do.
+func Stuck(own, newest *typesv1.Specification) func(state string) bool {
+	waits, ok := Movable(own, newest)
+	table := lookup.New(newest)
 	return func(state string) bool {
-		lacksTimeout := next.table.HasState(state) && next.timeoutIn(state).stricter(both.timeoutIn(state))
-		return sameRules && !lacksTimeout || timesOutFinished(old, next, state)
+		return !ok || !table.HasState(state) || slices.ContainsFunc(waits, func(w Wait) bool { return w.State == state })
+	}
+}
+
+// Differs returns a function that reports whether newest could judge an instance of the rollout version own, in a state, in another way
+// than own does before the instance moves by itself.
+func Differs(own, newest *typesv1.Specification) func(state string) bool {
+	from, to, _ := Ends(own) // an end that cannot be read is empty
+	old, both, next := newIndexedVersion(from), newIndexedVersion(own), newIndexedVersion(newest)
+	steps := slices.DeleteFunc(next.stricterSteps(both), func(state string) bool { return !next.table.HasState(state) })
+	timeouts := slices.DeleteFunc(next.stricterTimeouts(both), func(state string) bool { return timesOutFinished(old, next, state) })
+	missed := both.before(slices.Concat(steps, timeouts))
+	exposed := map[string]bool{}
+	if !proto.Equal(newest, from) && !proto.Equal(newest, to) { // own allows what its ends allow
+		exposed = next.before(slices.Concat(both.stricterSteps(next), both.stricterTimeouts(next)))
+	}
+	waits, movable := Movable(own, newest)
+	follows, pruned, ruled := movable && len(waits) == 0, prunedSooner(both, next), next.actionsOfRulesNotIn(both)
+	return func(state string) bool {
+		if next.table.HasState(state) {
+			return (missed[state] || exposed[state]) && (!follows || slices.Contains(pruned, state))
+		}
+		// It is on its way out of a removed state, so only its next step counts.
+		forbids := func(action string) bool { return !both.table.Enables(state, action) }
+		return slices.ContainsFunc(both.table.Actions(state), func(action string) bool { return ruled[action] }) ||
+			slices.ContainsFunc(lookup.Stays(newest), func(s *typesv1.Stay) bool { return len(s.States) == 0 && slices.ContainsFunc(s.Actions, forbids) })
 	}
 }

@@ -764,7 +764,9 @@ type ChangeRolloutRequest struct {
 	Spec      string                 `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	Action    RolloutAction          `protobuf:"varint,3,opt,name=action,proto3,enum=spex.v1.RolloutAction" json:"action,omitempty"`
 	// Only to begin: the new specification as YAML or JSON.
-	Document      string `protobuf:"bytes,4,opt,name=document,proto3" json:"document,omitempty"`
+	Document string `protobuf:"bytes,4,opt,name=document,proto3" json:"document,omitempty"`
+	// Only to begin: the end of the rollout may prune instances that are past the new retention already. Otherwise such a file is refused.
+	Prune         bool `protobuf:"varint,5,opt,name=prune,proto3" json:"prune,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -825,6 +827,13 @@ func (x *ChangeRolloutRequest) GetDocument() string {
 		return x.Document
 	}
 	return ""
+}
+
+func (x *ChangeRolloutRequest) GetPrune() bool {
+	if x != nil {
+		return x.Prune
+	}
+	return false
 }
 
 type ChangeRolloutResponse struct {
@@ -960,12 +969,13 @@ const file_spex_v1_migration_proto_rawDesc = "" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1c\n" +
 	"\tinstances\x18\x03 \x01(\x04R\tinstances\x12\x1a\n" +
-	"\bexamples\x18\x04 \x03(\tR\bexamples\"\x94\x01\n" +
+	"\bexamples\x18\x04 \x03(\tR\bexamples\"\xaa\x01\n" +
 	"\x14ChangeRolloutRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12.\n" +
 	"\x06action\x18\x03 \x01(\x0e2\x16.spex.v1.RolloutActionR\x06action\x12\x1a\n" +
-	"\bdocument\x18\x04 \x01(\tR\bdocument\"\x8a\x01\n" +
+	"\bdocument\x18\x04 \x01(\tR\bdocument\x12\x14\n" +
+	"\x05prune\x18\x05 \x01(\bR\x05prune\"\x8a\x01\n" +
 	"\x15ChangeRolloutResponse\x12=\n" +
 	"\aapplied\x18\x01 \x01(\v2#.spex.v1.ApplySpecificationResponseR\aapplied\x12\x14\n" +
 	"\x05where\x18\x02 \x01(\tR\x05where\x12\x1c\n" +

@@ -4757,7 +4757,7 @@ type ApplyOptions struct {
 	WithoutRollout bool `protobuf:"varint,2,opt,name=without_rollout,json=withoutRollout,proto3" json:"without_rollout,omitempty"`
 	// A rollout ends by itself once no removed step was taken for this long. The default is an hour, or never if deliberate is set.
 	FinishAfter *durationpb.Duration `protobuf:"bytes,3,opt,name=finish_after,json=finishAfter,proto3" json:"finish_after,omitempty"`
-	// Instances move even if the new version prunes them at once. Otherwise they stay.
+	// Instances that are past the new retention already are pruned. Otherwise such a file gets the retention that is in force.
 	Prune bool `protobuf:"varint,4,opt,name=prune,proto3" json:"prune,omitempty"`
 	// Only new instances get the version, and no rollout opens.
 	KeepInstances bool `protobuf:"varint,5,opt,name=keep_instances,json=keepInstances,proto3" json:"keep_instances,omitempty"`

@@ -41,16 +41,18 @@ type stayedJSON struct {
 
 func newSpecMigrateCommand(a *cli.App) *cobra.Command {
 	var where string
+	var yes bool
 	cmd := &cobra.Command{
 		Use:   "migrate NAME",
 		Short: "Move instances to the newest version of their specification",
 		Long: `Move the running instances of a specification to its newest version, if that has their
 state. Programs may send steps meanwhile, and the command may be repeated. 'spex spec apply'
-does this by itself, except for a learned model and where it could accuse or prune instances.
+does this by itself, except for a learned model and where it could accuse instances of the old
+way. This command moves those too, and reports the new deadlines and timeouts that have passed.
 
 Finished instances move if the newest version has another prune_timeout or other
-prunable_states. The timeout counts from when their last step was stored, so they may be
-pruned at once: 'spex spec apply --dry-run' says how many.
+prunable_states. The timeout counts from when their last step was stored. If that would
+prune an instance at once, the command moves nothing without --yes.
 
 Stored steps keep their conformance, and nothing is reported about the past. Unchanged
 rules keep their totals and deadlines. Others are rebuilt from the history, and are
@@ -79,6 +81,11 @@ not count for that: remove them with 'spex instance delete'.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
 				view.SelectionTypos{Spec: args[0], Where: where}.WarnOfConstants(cmd.Context(), a, c)
+				if !yes {
+					if err := refuseToPrune(cmd.Context(), c, args[0], where); err != nil {
+						return err
+					}
+				}
 				progress := a.StartProgress(func() string { return "the shards move their instances" })
 				resp, err := c.MigrateMatching(cmd.Context(), args[0], where)
 				if progress.Stop(); resp.GetSpecVersion() == 0 {
@@ -89,6 +96,7 @@ not count for that: remove them with 'spex instance delete'.`,
 		},
 	}
 	cmd.Flags().StringVar(&where, "where", "", "move only the instances for which this CEL `expression` is true")
+	cmd.Flags().BoolVar(&yes, "yes", false, "prune the instances that are past the new retention already")
 	return cmd
 }
 

@@ -54,11 +54,11 @@ func TestDryRunAndMigrate(t *testing.T) {
 		{"apply - --dry-run --namespace allowed --limit 2", "of 2 instances\n  there may be more", cli.ExitOK},
 		{"apply - --dry-run --namespace overdue -o json", `"overdue": 2`, cli.ExitNo},
 		{"apply - --limit 2", "is for --dry-run", cli.ExitUsage},
-		{"migrate order --namespace finished", "moved 6 instances to version 2", cli.ExitOK},
-		{"migrate order --namespace not_selected --where false", "--where is false", cli.ExitOK},
+		{"migrate order --yes --namespace finished", "moved 6 instances to version 2", cli.ExitOK},
+		{"migrate order --yes --namespace not_selected --where false", "--where is false", cli.ExitOK},
 		{"apply - --dry-run --namespace allowed", "cannot tell whether 4 instances would be pruned", cli.ExitOK},
-		{"migrate order --namespace busy", "try again", cli.ExitNo},
-		{"migrate order --namespace leaderless -o json", `"complete": false`, cli.ExitFailed},
+		{"migrate order --yes --namespace busy", "try again", cli.ExitNo},
+		{"migrate order --yes --namespace leaderless -o json", `"complete": false`, cli.ExitFailed},
 	} {
 		var out bytes.Buffer
 		a := &cli.App{Stdin: strings.NewReader("{name: order, transitions: [{from: a, action: b, to: c}], prune_timeout: 1h, prunable_states: all}"), Stdout: &out, Stderr: &out, Env: func(string) string { return "" }, Now: time.Now}

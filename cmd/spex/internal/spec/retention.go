@@ -1,11 +1,15 @@
 package spec
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/node/migration"
+	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -17,6 +21,44 @@ func otherRetention(ctx context.Context, c *client.Client, applied *typesv1.Spec
 		differs := migration.Retention(other) != migration.Retention(applied)
 		return func(string) bool { return differs }
 	})
+}
+
+// refuseToPrune fails if a migration of the instances that where selects would prune some at once.
+func refuseToPrune(ctx context.Context, c *client.Client, name, where string) error {
+	newest, number, err := c.GetSpecification(ctx, name, 0)
+	if err != nil || migration.Retention(newest) == "" {
+		return err
+	}
+	counts, err := c.Count(ctx, client.CountFilter{Spec: name, Limit: protocol.MaxStates})
+	if err != nil {
+		return err
+	}
+	var pruned uint64
+	seen := map[uint64]bool{number: true}
+	for _, state := range counts.GetStates() {
+		version := state.GetSpecVersion()
+		if seen[version] {
+			continue
+		}
+		seen[version] = true
+		own, _, err := c.GetSpecification(ctx, name, version)
+		if err != nil {
+			return err
+		}
+		if expired := rollout.Expired(own, newest); expired != "" {
+			filter := fmt.Sprintf("spec_version == %d && %s && (%s\n)", version, expired, cmp.Or(where, "true"))
+			found, err := c.Count(ctx, client.CountFilter{Spec: name, Where: filter})
+			if _, staysAnyway := errors.AsType[*client.UnevaluatedError](err); err != nil && !staysAnyway {
+				return err
+			}
+			pruned += found.GetInstances()
+		}
+	}
+	if pruned > 0 {
+		return fmt.Errorf("nothing is moved, since version %d would prune %s of %q at once, and only a backup brings them back: add --yes to prune them",
+			number, cli.Plural(pruned, "instance"), name)
+	}
+	return nil
 }
 
 // stateSelector returns the function that selects states of a version.

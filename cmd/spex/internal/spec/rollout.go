@@ -47,13 +47,13 @@ type rolloutJSON struct {
 func newSpecRolloutCommand(a *cli.App) *cobra.Command {
 	const instances = `
 
-Running instances move to that version. An instance keeps both ways if the version lacks
-its state, or would time it out or prune it at once. It also stays while it has a held step,
+Instances move to that version, and get its retention. An instance keeps both ways if the
+version lacks its state, or would time it out at once. It also stays while it has a held step,
 or a missing step leaves its state unknown. The cluster moves it as soon as it can.
 
-All instances keep both ways until 'spex spec migrate' if the rollout has suspended or loosened
-a rule that could accuse them of the old way: one with for_every, a deadline, new metadata, or
-the totals of a new action.
+Instances also keep both ways if the rollout has suspended or loosened a rule that could
+accuse them of the old way: one with for_every, a deadline, new metadata, or the totals of a
+new action. 'spex deviations' lists those that the new file could judge in another way.
 
 The command may be interrupted and repeated. It changes nothing while 'spex deviations' has an
 open line about a source that is behind, since that source may still have steps of the other
@@ -88,7 +88,7 @@ apply the old file.` + instances,
 	)
 }
 
-func beginRollouts(ctx context.Context, a *cli.App, c *client.Client, files []string, specs []*spec.Specification) error {
+func beginRollouts(ctx context.Context, a *cli.App, c *client.Client, files []string, specs []*spec.Specification, prune bool) error {
 	out := []rolloutJSON{}
 	var failure error
 	for i, s := range specs {
@@ -96,7 +96,9 @@ func beginRollouts(ctx context.Context, a *cli.App, c *client.Client, files []st
 		if err != nil {
 			return err
 		}
-		r, err := changeRollout(ctx, a, c, &spexv1.ChangeRolloutRequest{Spec: s.Name, Action: spexv1.RolloutAction_ROLLOUT_ACTION_BEGIN, Document: string(document)})
+		r, err := changeRollout(ctx, a, c, &spexv1.ChangeRolloutRequest{
+			Spec: s.Name, Action: spexv1.RolloutAction_ROLLOUT_ACTION_BEGIN, Document: string(document), Prune: prune,
+		})
 		if r != nil {
 			out = append(out, *r)
 		}
@@ -231,11 +233,14 @@ func (r rolloutJSON) draw(w io.Writer, _ cli.Painter) {
 	note(r.Stayed > 0 && r.Open, "%s could not move, and may be accused of a new step", stayed)
 	note(r.Stayed > 0 && !r.Open, "%s stayed with an earlier version", stayed)
 	note(r.Stayed > 0, "to list them: spex instance list --spec %s --where 'spec_version != %d && !terminal'", name, r.Version)
-	note(r.OtherRetention > 0, "this retention does not reach %s: run \"spex spec migrate %s --where terminal\"", cli.Plural(r.OtherRetention, "instance"), name)
+	note(r.OtherRetention > 0, "this retention does not reach %s: "+howToPrune, cli.Plural(r.OtherRetention, "instance"))
 	note(r.Open && r.Complete, "deploy now, then run 'spex spec rollout finish %s'", name)
 }
 
-const rolloutIsOpen = "a rollout is open, and allows the old and the new way"
+const (
+	rolloutIsOpen = "a rollout is open, and allows the old and the new way"
+	howToPrune    = "'spex spec apply --yes' moves those that can move"
+)
 
 // awaitMove waits for the instances that the node had no time to move, and counts those that keep another version.
 func (r *specAppliedJSON) awaitMove(ctx context.Context, a *cli.App, c *client.Client, resp *spexv1.ApplySpecificationResponse, options *spexv1.ApplyOptions) error {
@@ -277,13 +282,17 @@ func (r *specAppliedJSON) drawMove(w io.Writer) {
 			cli.Printf(w, "  "+format+"\n", args...)
 		}
 	}
-	name := view.ShellWord(r.Name)
+	retention, accused := howToPrune, "see 'spex deviations'"
+	if r.FirstModel != "specification" {
+		retention = fmt.Sprintf("see 'spex spec migrate %s'", view.ShellWord(r.Name))
+		accused = retention
+	}
 	note(r.Moved, "moved %s", cli.Plural(r.Moved, "instance"))
 	note(r.Unchecked, "%d with unchecked rules: see 'spex deviations'", r.Unchecked)
 	note(r.Overdue, "%d past a new deadline: see 'spex deviations'", r.Overdue)
 	note(r.Expired, "%d past the prune_timeout: pruned now", r.Expired)
-	note(r.OtherRetention, "this retention does not reach %s of other versions: see 'spex spec migrate %s'", cli.Plural(r.OtherRetention, "instance"), name)
-	note(r.CouldAccuse, "new code could accuse %s of other versions: see 'spex spec migrate %s'", cli.Plural(r.CouldAccuse, "running instance"), name)
+	note(r.OtherRetention, "this retention does not reach %s of other versions: %s", cli.Plural(r.OtherRetention, "instance"), retention)
+	note(r.CouldAccuse, "new code could accuse %s of other versions: %s", cli.Plural(r.CouldAccuse, "running instance"), accused)
 	for _, text := range r.Notes {
 		cli.Printf(w, "  %s\n", text)
 	}

@@ -57,8 +57,8 @@ A directory stands for its YAML, JSON and Mermaid files, without subdirectories.
 It shows the warnings of 'spex spec lint'. For a new version it shows the transitions, rules
 and timeouts that changed, and which acceptances still hold.
 
-Running instances move to the new version. If that would prune an instance at once, the
-command applies nothing without --yes. It may be interrupted and repeated.
+Running instances move to the new version. If an instance is past the new retention
+already, the command applies nothing without --yes. It may be interrupted and repeated.
 
 If old code may still take a step that the file removes, the command opens a rollout, which
 allows the old and the new way. Deploy once it has succeeded, and then run 'spex spec rollout
@@ -68,8 +68,8 @@ steps at once. --rollout opens a rollout for any change, in which old code need 
 rules. It takes a specification of up to 4 MiB.
 
 --finish-after is for deployments that nobody attends. The rollout ends by itself once no
-removed step was taken for that long, and the old file turns it around. Instances that would
-be pruned keep their version, and the file is applied.
+removed step was taken for that long, and the old file turns it around. A file that would
+prune instances at once is applied with the retention that is in force.
 
 --mapping changes the specifications and their PostgreSQL mapping together, as after a second
 'spex attach'. It pauses the 'spex ingest' that reads that file, applies, migrates the instances,
@@ -139,7 +139,7 @@ With 'model: learned', instances keep their version until 'spex spec migrate'.`,
 					return trySpecs(cmd.Context(), a, c, args, specs, limit)
 				}
 				if rollOut {
-					return beginRollouts(cmd.Context(), a, c, args, specs)
+					return beginRollouts(cmd.Context(), a, c, args, specs, yes)
 				}
 				apply := func() ([]string, error) { return applySpecs(cmd.Context(), a, c, args, specs, warnings, options) }
 				if mapping != "" {
@@ -154,7 +154,7 @@ With 'model: learned', instances keep their version until 'spex spec migrate'.`,
 	cmd.Flags().BoolVar(&rollOut, "rollout", false, "open a rollout for any change, or with =false for none (default: if the file removes a step)")
 	cmd.Flags().DurationVar(&finishAfter, "finish-after", 0, "end the rollout once no removed step was taken for this `duration`")
 	cmd.Flags().BoolVar(&migrate, "migrate", true, "move the running instances; with =false they wait for 'spex spec migrate'")
-	cmd.Flags().BoolVar(&yes, "yes", false, "also move the instances that the new version prunes at once")
+	cmd.Flags().BoolVar(&yes, "yes", false, "prune the instances that are past the new retention already")
 	cmd.Flags().StringVar(&mapping, "mapping", "", "also have the running 'spex ingest' take this `file`")
 	cmd.Flags().Uint64Var(&limit, "limit", 10_000, "with --dry-run: examine at most this `number` of instances for each file; 0 means all")
 	return cmd
