@@ -116,8 +116,12 @@ func (s *outboxScene) devWithLateSecondDatabase() {
 
 // devWithUnreadSecondOutbox: the first outbox has a correct order, which must not be enough.
 func (s *outboxScene) devWithUnreadSecondOutbox() {
+	refused := "correct SHIPPING_URL"
+	if strings.Contains(s.Name(), "pgbouncer") { // it has no code of its own for a wrong password
+		refused = "SASL authentication failed"
+	}
 	for url, says := range map[string]string{
-		strings.Replace(s.relayURL, ":secret@", ":topsecret@", 1): "correct SHIPPING_URL",
+		strings.Replace(s.relayURL, ":secret@", ":topsecret@", 1): refused,
 		s.relayURL: "another relay reads this table",
 	} {
 		s.spex.env = append(s.spex.env, "SHIPPING_URL="+url)
