@@ -320,7 +320,7 @@ var events = map[string]func(d *depot){
 	},
 	"pruning": func(d *depot) {
 		d.spex("spec", "apply", "--migrate=false", d.file("parcel.yaml", parcelSpec+"prune_timeout: 1ms\nprunable_states: all\n"))
-		d.spex("spec", "migrate", "parcel", "--where", `id.endsWith("-1")`)
+		d.spex("spec", "migrate", "parcel", "--where", `id.endsWith("-1")`, "--yes")
 		inproc.Eventually(d.t, "the instances to be pruned", func() bool { return !strings.Contains(d.spex("instance", "list"), "step-1") })
 		d.apply(parcelSpec)
 	},

@@ -320,6 +320,7 @@ var guides = map[string]guide{
 		title: "another column would change the result", clause: "{columns} would change the result",
 		advice: "Name the right column with an option.",
 	},
+	Input:                 {task: taskReport}, // InputSpot gives each its own words
 	possible.CloseSteps:   {task: taskReport},
 	possible.SameVersion:  {task: taskReport},
 	possible.TwoReporters: {task: taskReport},

@@ -55,6 +55,7 @@ const (
 	Restored       = "restored"
 	Unsettled      = "unsettled"
 	NotAwaited     = "not_awaited" // in a drill
+	Input          = "input"       // in a command that has read an input, for what no cluster knows of
 	Adoption       = ledger.AsAdoption
 	Unseen         = ledger.AsUnseen
 )

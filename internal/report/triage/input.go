@@ -7,9 +7,6 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Input is the kind of a blind spot that no cluster knows of, but only the command that has read an input, such as steps without a time.
-const Input = "input"
-
 // InputSpot returns an open blind spot of the kind Input. reason tells it from the others of its specification, and title is its clause
 // in the headline too.
 func InputSpot(spec, reason, title, advice string) *spexv1.BlindSpot {
