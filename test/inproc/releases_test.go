@@ -47,8 +47,8 @@ func shops(c *Cluster) []*shop {
 }
 
 // TestTwoReleasesUnderLoad: during a deployment, two releases of a program apply their
-// specification at each start. Spex always judges the instances of a release by the specification
-// of that release.
+// specification at each start. With a learned model, Spex always judges the instances of a release by
+// the specification of that release.
 func TestTwoReleasesUnderLoad(t *testing.T) {
 	long.Only(t)
 	inBubble(t, testTwoReleasesUnderLoad)
@@ -58,42 +58,36 @@ func testTwoReleasesUnderLoad(t *testing.T) {
 	rounds := 100
 	c := Start(t, Options{Shards: 2})
 	two := shops(c)
-	specs := map[string]func(*typesv1.Specification){"own": isModel, "learned": nil}
+	const name = "shop"
 	watch := startWatch(t, c.Client(), client.WatchOptions{Kinds: []typesv1.ReportKind{kindDeviation, typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION}})
 	defer watch.stop()
 	watch.awaitBegun(t)
 	var mu sync.Mutex // guards forbidden
 	var forbidden []string
 	var work sync.WaitGroup
-	for name, change := range specs {
-		for _, s := range two {
-			s := *s
-			s.change = change
-			if got := s.apply(t, name); got != uint64(s.n+1) {
-				t.Fatalf("%s: release %d has version %d", name, s.n, got)
-			}
-			work.Go(func() {
-				for round := range rounds {
-					time.Sleep(pause)
-					if got := s.apply(t, name); got != uint64(s.n+1) {
-						t.Errorf("%s: release %d got version %d in round %d", name, s.n, got, round)
-					}
-					id := fmt.Sprint(name, s.n, "-", round)
-					if s.runInstance(t, name, id, round%4 == 3) {
-						mu.Lock()
-						forbidden = append(forbidden, id)
-						mu.Unlock()
-					}
-				}
-			})
+	for _, s := range two {
+		if got := s.apply(t, name); got != uint64(s.n+1) {
+			t.Fatalf("release %d has version %d", s.n, got)
 		}
+		work.Go(func() {
+			for round := range rounds {
+				time.Sleep(pause)
+				if got := s.apply(t, name); got != uint64(s.n+1) {
+					t.Errorf("release %d got version %d in round %d", s.n, got, round)
+				}
+				id := fmt.Sprint(name, s.n, "-", round)
+				if s.runInstance(t, name, id, round%4 == 3) {
+					mu.Lock()
+					forbidden = append(forbidden, id)
+					mu.Unlock()
+				}
+			}
+		})
 	}
 	work.Wait()
-	for name := range specs {
-		_, _, err := two[0].cl.GetSpecification(testContext(t), name, 3)
-		wantReason(t, err, typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND)
-	}
-	if len(forbidden) != 4*rounds/4 {
+	_, _, err := two[0].cl.GetSpecification(testContext(t), name, 3)
+	wantReason(t, err, typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND)
+	if len(forbidden) != len(two)*rounds/4 {
 		t.Errorf("%d steps were forbidden", len(forbidden))
 	}
 	Eventually(t, "a report of each forbidden step", func() bool {

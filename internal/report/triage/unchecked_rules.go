@@ -18,10 +18,11 @@ import (
 // past leaves open is in unknown_past.go.
 
 // UncheckedPart converts a ledger entry that counts the unchecked findings of a rule to a part of a blind spot. Count is the number of the
-// instances with such a finding, and Total the number of the withdrawn findings. describe puts a report into words. The part lists up to
-// cases occurrences.
+// instances with such a finding, and Total the number of the withdrawn findings. Instances says how many of these another shard has
+// counted, before a split. describe puts a report into words. The part lists up to cases occurrences.
 func UncheckedPart(e *ledger.Entry, cases int, describe func(*statev1.ReportRecord) *spexv1.Occurrence) *spexv1.BlindSpot {
 	b := &spexv1.BlindSpot{Kind: cmp.Or(e.UnknownPast(), RuleUnchecked), Spec: e.Spec, Rule: e.Rule, Total: e.Withdrawn}
+	b.Instances = e.Withdrawn - min(e.Withdrawn, e.Count)
 	example := e.Example()
 	if example == nil {
 		example = e.First // newer findings have pushed out those that stand, and were withdrawn

@@ -38,6 +38,13 @@ func (f ListInput) unknownPastOf(kind, spec string) unknownPast {
 			past.instances[part.Rule] += part.Count
 		}
 	}
+	for _, part := range f.partsOf(kind, spec) {
+		if past.instances[part.Rule] > part.Instances {
+			past.instances[part.Rule] -= part.Instances
+		} else {
+			delete(past.instances, part.Rule)
+		}
+	}
 	return past
 }
 

@@ -131,3 +131,18 @@ func TestWhatTheMarkOfAnAdoptionCovers(t *testing.T) {
 		}
 	}
 }
+
+func TestAFindingThatAnotherShardHasWithdrawnIsNotListed(t *testing.T) {
+	for counted, want := range map[int]int{1: 0, 2: 1} {
+		a := newAdopting()
+		for hour := range counted {
+			a.leavesOpen(hour + 1)
+		}
+		withdrawal := UncheckedPart(&ledger.Entry{Key: ledger.Key{Spec: "order", Rule: "once"}, Withdrawn: 1}, 0, nil)
+		withdrawal.Kind = Adoption
+		a.BlindSpots = append(a.BlindSpots, withdrawal)
+		if spots := a.spots(); len(spots) != want {
+			t.Errorf("%d findings and one withdrawal leave %v", counted, spots)
+		}
+	}
+}
