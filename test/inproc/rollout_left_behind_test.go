@@ -3,6 +3,7 @@ package inproc
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,8 @@ import (
 	"github.com/spexio/spex/internal/testkit/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
+
+const ships = "  - {name: ships, action: pay, expect: [ship], within: 1m}\n"
 
 // bookings is a file. Its methods return changed ones.
 type bookings string
@@ -96,9 +99,27 @@ func (a agency) apply(f bookings, options *spexv1.ApplyOptions) *spexv1.ApplySpe
 // finish does what 'spex spec rollout finish' does.
 func (a agency) finish() {
 	a.Helper()
-	resp, err := a.cl.ChangeRollout(testContext(a.T), &spexv1.ChangeRolloutRequest{Spec: "booking", Action: spexv1.RolloutAction_ROLLOUT_ACTION_FINISH})
-	if a.must(resp, err); resp.Where != "" {
-		a.must(a.cl.MigrateMatching(testContext(a.T), "booking", resp.Where))
+	a.must(nil, a.end(spexv1.RolloutAction_ROLLOUT_ACTION_FINISH, false))
+}
+
+func (a agency) abort(prune bool) error {
+	return a.end(spexv1.RolloutAction_ROLLOUT_ACTION_ABORT, prune)
+}
+
+func (a agency) end(action spexv1.RolloutAction, prune bool) error {
+	resp, err := a.cl.ChangeRollout(testContext(a.T), &spexv1.ChangeRolloutRequest{Spec: "booking", Action: action, Prune: prune})
+	if resp.GetWhere() != "" {
+		_, err = a.cl.MigrateMatching(testContext(a.T), "booking", resp.Where)
+	}
+	return err
+}
+
+// finds checks that an expression is true for an instance.
+func (a agency) finds(id, where string) {
+	a.Helper()
+	filter := client.CountFilter{Spec: "booking", Where: fmt.Sprintf("id == %q && %s", id, where)}
+	if got, err := a.cl.Count(testContext(a.T), filter); got.GetInstances() != 1 {
+		a.Fatalf("%s is not true for %s: %v", where, id, err)
 	}
 }
 
@@ -276,7 +297,6 @@ func TestFinishedInstancesThatWouldTimeOutAreListedIfTheyDiffer(t *testing.T) {
 
 func TestARenamedActionKeepsItsRuleChecked(t *testing.T) {
 	long.InGate(t)
-	const ships = "  - {name: ships, action: pay, expect: [ship], within: 1m}\n"
 	atTheAgency(t, "totals", func(a agency) {
 		a.apply(booking+ships, byCommand)
 		file := (booking + ships).with("pay", "charge")
@@ -286,6 +306,9 @@ func TestARenamedActionKeepsItsRuleChecked(t *testing.T) {
 		a.takes("old code", "init", "pay 100")
 		a.takes("waits", "init", "charge 100")
 		a.finish()
+		a.lists("older_version cannot_move")
+		a.takes("old code", "ship")
+		a.takes("waits", "ship")
 		a.apply(file.noting(), byCommand)
 		a.takes("over", "note")
 		a.takes("right", "refund 50")
@@ -309,5 +332,141 @@ func TestARenamedActionKeepsItsRuleChecked(t *testing.T) {
 		if got, err := a.cl.Get(testContext(a.T), "new way"); got.GetInstance().GetSpecVersion() != 4 {
 			a.Errorf("got %v, %v; want the newest version", got, err)
 		}
+	})
+}
+
+func TestADeadlineOutlastsTheNameOfItsAction(t *testing.T) {
+	long.InGate(t)
+	for action, end := range map[string]func(agency){"pay": agency.finish, "charge": func(a agency) { a.must(nil, a.abort(false)) }} {
+		atTheAgency(t, action, func(a agency) {
+			a.apply(booking+ships, byCommand)
+			a.apply((booking+ships).with("pay", "charge"), byCommand)
+			a.takes("late", "init", action+" 1")
+			a.takes("in time", "init", action+" 1")
+			end(a)
+			a.takes("in time", "ship")
+			time.Sleep(2 * time.Minute)
+			a.finds("late", "overdue")
+			a.finds("in time", "!overdue && spec_version != 3")
+		})
+	}
+}
+
+func TestAnInstanceThatHasTakenNeitherWayMoves(t *testing.T) {
+	long.InGate(t)
+	atTheAgency(t, "a deadline", func(a agency) {
+		a.apply(booking+ships, byCommand)
+		for _, id := range []string{"right", "wrong", "late"} {
+			a.takes(id, "init", "pay 1")
+		}
+		a.apply((booking+ships).packing().with("expect: [ship]", "expect: [pack]"), byCommand)
+		a.finish()
+		a.takes("right", "pack", "ship")
+		a.passes()
+		a.takes("wrong", "ship: forbidden")
+		time.Sleep(2 * time.Minute)
+		a.finds("late", "overdue")
+		a.finds("right", "!overdue")
+	})
+	atTheAgency(t, "a total", func(a agency) {
+		a.apply(booking.allowing("{action: verify, in: [new]}")+"  - {name: verified, action: ship, require: count.verify > 0}\n", byCommand)
+		a.takes("right", "init")
+		a.takes("wrong", "init")
+		a.takes("old way", "init", "pay 1")
+		a.finish()
+		a.takes("right", "verify", "pay 1", "ship")
+		a.takes("old way", "ship")
+		a.takes("wrong", "pay 1", "ship: forbidden")
+	})
+}
+
+func TestALaterFileAndTheInstancesOfTheOldWay(t *testing.T) {
+	long.InGate(t)
+	atTheAgency(t, "it reaches them after a removed step", func(a agency) {
+		a.apply((booking + ships).pruning(), withYes)
+		a.takes("a", "init", "pay 1", "ship", "deliver")
+		file := (booking+ships).with("ship,", "send,").with("[ship]", "[send]")
+		a.apply(file.pruning(), byCommand)
+		a.finish()
+		a.passes()
+		a.apply(file.noting(), byCommand)
+		a.takes("a", "note")
+		time.Sleep(5 * time.Minute)
+		a.finds("a", "size(overdue_rules) == 0")
+	})
+	atTheAgency(t, "a program is warned if it does not", func(a agency) {
+		file := booking.allowing("{action: invoice, in: any}") + "  - {name: invoiced, action: pay, expect: [invoice], within: 1m}\n"
+		for _, f := range []bookings{file, file.noting()} {
+			if notes := a.apply(f, byProgram).Notes; strings.Contains(strings.Join(notes, ""), "could accuse") == (f == file) {
+				a.Fatal(notes)
+			}
+			a.finish()
+		}
+	})
+}
+
+func TestNothingIsPrunedAtOnceWithoutConsent(t *testing.T) {
+	long.InGate(t)
+	atTheAgency(t, "an abort", func(a agency) {
+		a.apply(booking.pruning(), withYes)
+		a.takes("a", "init", "pay 1", "ship", "deliver")
+		a.apply(booking.packing(), byCommand)
+		time.Sleep(2 * time.Minute)
+		if err := a.abort(false); !errors.Is(err, client.ErrInvalidArgument) {
+			a.Fatal(err)
+		}
+		a.finds("a", "terminal")
+		a.must(nil, a.abort(true))
+		a.isPruned("a")
+	})
+	atTheAgency(t, "a removed deadline", func(a agency) {
+		file := booking.noting()
+		strict := file + "  - {name: noted, action: deliver, expect: [note], within: 1h}\n"
+		a.apply(strict.pruning(), &spexv1.ApplyOptions{Prune: true, WithoutRollout: true})
+		a.takes("a", "init", "pay 1", "ship", "deliver")
+		time.Sleep(2 * time.Minute)
+		if _, err := a.try(file.pruning(), byCommand); !errors.Is(err, client.ErrInvalidArgument) {
+			a.Fatal(err)
+		}
+		a.apply(file.pruning(), byProgram)
+		time.Sleep(time.Minute)
+		a.finds("a", "terminal")
+		a.apply(file.pruning(), withYes)
+		a.isPruned("a")
+	})
+}
+
+func TestALateStepOfTheOldWayAccusesNobody(t *testing.T) {
+	long.InGate(t)
+	for name, file := range map[string]bookings{
+		"a renamed step": (booking+ships).with("ship,", "send,").with("[ship]", "[send]"),
+		"a step before":  (booking + ships).packing().with("[ship]", "[pack]"),
+	} {
+		atTheAgency(t, name, func(a agency) {
+			a.apply(booking+ships, byCommand)
+			a.takes("a", "init")
+			a.must(a.cl.Transition(testContext(a.T), "a", "pay", "", client.WithEventTime(time.Now())))
+			a.apply(file, byCommand)
+			time.Sleep(10 * time.Second)
+			shipped := time.Now()
+			time.Sleep(10 * time.Second)
+			a.finish()
+			a.must(a.cl.Transition(testContext(a.T), "a", "ship", "", client.WithEventTime(shipped)))
+			time.Sleep(5 * time.Minute)
+			a.finds("a", `state == "shipped"`)
+			a.finds("a", "!overdue")
+			a.passes()
+		})
+	}
+	atTheAgency(t, "a total", func(a agency) {
+		a.apply(booking.allowing("{action: verify, in: [new]}")+"  - {name: verified, action: ship, require: count.verify > 0}\n", byCommand)
+		a.must(a.cl.Init(testContext(a.T), "booking", "a", client.WithEventTime(time.Now())))
+		time.Sleep(10 * time.Second)
+		paid := time.Now()
+		time.Sleep(10 * time.Second)
+		a.finish()
+		a.must(a.cl.Transition(testContext(a.T), "a", "pay", "", client.WithEventTime(paid)))
+		a.must(a.cl.Transition(testContext(a.T), "a", "ship", "", client.WithEventTime(time.Now())))
+		a.finds("a", `state == "shipped" && conformance != "forbidden"`)
 	})
 }

@@ -71,6 +71,9 @@ func (n *Service) ApplySpecification(ctx context.Context, namespace string, s *t
 	if next.GetRollout() != nil {
 		a.describeRollout(resp, next)
 	}
+	if m != nil && resp.Changed && !options.GetDeliberate() && m.leavesExposed(a.versions, next) { // the command counts them itself
+		a.note("new code could accuse instances that keep another version: see 'spex deviations'")
+	}
 	resp.Notes = a.notes
 	if m != nil {
 		resp.Move = n.moveNowOrLater(ctx, m, resp)
@@ -97,6 +100,7 @@ func (n *Service) settleRetention(ctx context.Context, a *application, next *typ
 	// A program must start in any case.
 	kept := rollout.WithRetentionOf(file, inForce)
 	if proto.Equal(kept, file) {
+		a.note("some instances keep their version, since this file could prune them at once: to prune them, apply it with 'spex spec apply --yes'")
 		return next, false, nil
 	}
 	*a = application{file: kept, options: a.options, versions: a.versions, level: a.level}

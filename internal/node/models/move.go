@@ -68,9 +68,12 @@ func (n *Service) planMove(ctx context.Context, versions history, target *typesv
 		}
 		var held []string
 		for _, w := range waits {
-			if w.Limit == 0 {
+			switch {
+			case w.Limit == 0:
 				held = append(held, w.State)
-			} else {
+			case w.Timed:
+				term += fmt.Sprintf(" && (state != %q || !has_event_time && age < duration(%q))", w.State, w.Limit)
+			default:
 				term += fmt.Sprintf(" && (state != %q || event_age < duration(%q))", w.State, w.Limit)
 			}
 		}
@@ -163,6 +166,24 @@ func (n *Service) findInstance(ctx context.Context, key machine.SpecKey, where s
 			return "", err
 		}
 	}
+}
+
+// leavesExposed reports whether instances may stay with one of some versions that could accuse them of what target allows.
+func (m *move) leavesExposed(versions history, target *typesv1.Specification) bool {
+	table := lookup.New(target)
+	for _, v := range versions.judgedBesides(target) {
+		counts := slices.DeleteFunc(slices.Clone(m.counts), func(c *spexv1.StateCount) bool {
+			return c.SpecVersion != v.Key.Version || !table.HasState(c.State)
+		})
+		if len(counts) == 0 {
+			continue
+		}
+		stuck, exposed := rollout.Stuck(v.Definition, target), rollout.Exposed(v.Definition, target)
+		if slices.ContainsFunc(counts, func(c *spexv1.StateCount) bool { return stuck(c.State) && exposed(c.State) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // isEmpty reports whether the specification is known to have no instances.

@@ -106,11 +106,14 @@ func (n *Service) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRe
 		return nil, err
 	}
 	before := versions.newest().Definition
-	// Who opens a rollout decides about its retention, so its end moves all instances.
-	prune := req.Prune || before.GetRollout() != nil && next.GetRollout() == nil
+	// Who opens a rollout decides about the new retention, so its finish moves all instances.
+	prune := req.Prune || before.GetRollout() != nil && req.Action == spexv1.RolloutAction_ROLLOUT_ACTION_FINISH
 	if !prune && !proto.Equal(next, before) {
 		if id, err := n.findExpired(ctx, versions, fileOf(next)); err != nil {
 			return nil, err
+		} else if id != "" && req.Action == spexv1.RolloutAction_ROLLOUT_ACTION_ABORT {
+			return nil, invalid("the rollout stays open, since the old file would prune instances of %q at once, such as %q, and only a backup brings "+
+				"them back: add --yes (in the API: prune) to prune them, or apply the old file with the new retention, and finish", req.Spec, id)
 		} else if id != "" {
 			return nil, wouldPrune(req.Spec, id)
 		}

@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -121,6 +120,8 @@ func timesOutFinished(old, next *indexedVersion, state string) bool {
 type Wait struct {
 	State string
 	Limit time.Duration
+	// Timed also holds those with event times, since a step of the old code may still be on its way to meet a deadline.
+	Timed bool
 }
 
 // Movable says which instances may move from the compiled version own to target, without being accused of what their code was allowed
@@ -128,36 +129,111 @@ type Wait struct {
 func Movable(own, target *typesv1.Specification) (waits []Wait, ok bool) {
 	from, to := newIndexedVersion(own), newIndexedVersion(target)
 	oldCode, leaves, enters := from, own.GetRollout() != nil, target.GetRollout() != nil
+	isEnd := false
 	if leaves {
-		old, _, _ := Ends(own) // an old version that cannot be read lacks everything
-		oldCode = newIndexedVersion(old)
+		old, next, _ := Ends(own) // an old version that cannot be read lacks everything
+		oldCode, isEnd = newIndexedVersion(old), proto.Equal(target, old) || proto.Equal(target, next)
 	}
-	mayBeOpen := map[string]bool{} // the states in which a new deadline may be open
+	limits, timed := map[string]time.Duration{}, map[string]bool{}
+	wait := func(state string, limit time.Duration) {
+		if other, ok := limits[state]; !ok || limit < other {
+			limits[state] = limit
+		}
+	}
 	for _, r := range target.GetRules() {
+		if leaves {
+			for state := range from.awaitingOnlyHere(r, to) {
+				wait(state, 0)
+			}
+		}
 		switch {
 		case !leaves && !enters || from.hasRule(r):
 		case !oldCode.readsMeta(rules.NeedsOf(r).Meta):
 			return nil, false
 		case enters: // such a migration leaves totals and deadlines unchecked if the code of another version may have caused them
-		case len(r.ForEvery) > 0, countsWhatLacks(r, oldCode) && !tellsOldWay(r, oldCode, to):
+		case len(r.ForEvery) > 0, len(r.Expect) > 0 && countsWhatLacks(r, oldCode) && !tellsOldWay(r, oldCode, to):
 			return nil, false
+		case countsWhatLacks(r, oldCode) && !tellsOldWay(r, oldCode, to): // only an instance at its beginning has missed nothing
+			for state := range from.afterAny(func(t spec.Transition) bool { return t.From != t.To || slices.Contains(r.Actions, t.Action) }) {
+				wait(state, 0)
+			}
 		case len(r.Expect) > 0 && !from.demands(r):
-			maps.Copy(mayBeOpen, from.awaiting(r))
+			// A move leaves the deadline unchecked after a step that target lacks. That is worth it only for what a later file brings.
+			open := from.awaiting(r, func(t spec.Transition) bool { return isEnd || to.allows(t) })
+			limit := from.limitFor(r)
+			for state := range open {
+				wait(state, limit(state))
+				timed[state] = true
+			}
 		}
 	}
 	for _, state := range to.states {
 		switch timeout := to.timeoutIn(state); {
-		case mayBeOpen[state]:
-			waits = append(waits, Wait{State: state})
 		case !from.table.HasState(state) || !timeout.stricter(from.timeoutIn(state)):
 		case timesOutFinished(oldCode, to, state):
-			waits = append(waits, Wait{State: state})
+			wait(state, 0)
 		case leaves || enters:
-			waits = append(waits, Wait{state, timeout.after})
+			wait(state, timeout.after)
+		}
+		if limit, ok := limits[state]; ok {
+			waits = append(waits, Wait{state, limit, timed[state]})
 		}
 	}
 	return waits, true
 }
+
+// deadlineLike returns the deadline of v that has the name of r or demands the same, or nil.
+func (v *indexedVersion) deadlineLike(r *typesv1.Rule) *typesv1.Rule {
+	for _, own := range v.def.GetRules() {
+		if len(own.Expect) > 0 && len(r.Expect) > 0 && (own.Name == r.Name || sameMeaning(own, r)) {
+			return own
+		}
+	}
+	return nil
+}
+
+// awaitingOnlyHere returns the states in which v may have the deadline r of other open after an action that other lacks. A move would
+// drop that deadline.
+func (v *indexedVersion) awaitingOnlyHere(r *typesv1.Rule, other *indexedVersion) map[string]bool {
+	own := proto.CloneOf(v.deadlineLike(r))
+	if own == nil {
+		return nil
+	}
+	own.Actions = slices.DeleteFunc(own.Actions, func(action string) bool { return !other.lacks(action) })
+	return v.awaiting(own, anyTransition)
+}
+
+// limitFor returns a function that gives the Limit of a state in which the deadline r of another version may be open. It is 0, unless v
+// has that deadline open too, since an instance there cannot have met it in another way.
+func (v *indexedVersion) limitFor(r *typesv1.Rule) func(state string) time.Duration {
+	own := v.deadlineLike(r)
+	within, err := spec.ParseDuration(r.Within)
+	if own == nil || err != nil || own.When != r.When || len(own.Per)+len(r.Per) > 0 || len(extend(own.Actions, r.Actions)) > len(own.Actions) {
+		return func(string) time.Duration { return 0 }
+	}
+	met := v.afterAny(func(t spec.Transition) bool {
+		return slices.Contains(own.Expect, t.Action) && !slices.Contains(r.Expect, t.Action)
+	})
+	return func(state string) time.Duration {
+		if met[state] {
+			return 0
+		}
+		return within
+	}
+}
+
+// afterAny returns the states in which an instance of v may have taken one of some transitions.
+func (v *indexedVersion) afterAny(of func(spec.Transition) bool) map[string]bool {
+	var reached []string
+	for _, t := range v.def.GetTransitions() {
+		if of(transitionOf(t)) {
+			reached = append(reached, t.To)
+		}
+	}
+	return v.after(reached, anyTransition)
+}
+
+func anyTransition(spec.Transition) bool { return true }
 
 // demands reports whether v has the deadline r already, perhaps after further actions.
 func (v *indexedVersion) demands(r *typesv1.Rule) bool {
@@ -168,8 +244,8 @@ func (v *indexedVersion) demands(r *typesv1.Rule) bool {
 	})
 }
 
-// awaiting returns the states of v in which the deadline of the rule r may be open.
-func (v *indexedVersion) awaiting(r *typesv1.Rule) map[string]bool {
+// awaiting returns the states of v in which the deadline of the rule r may be open, after some of its transitions.
+func (v *indexedVersion) awaiting(r *typesv1.Rule, by func(spec.Transition) bool) map[string]bool {
 	var opened []string
 	if slices.Contains(r.Actions, spec.Initialisation) {
 		opened = append(opened, v.def.GetInitialState())
@@ -179,7 +255,7 @@ func (v *indexedVersion) awaiting(r *typesv1.Rule) map[string]bool {
 			opened = append(opened, t.To)
 		}
 	}
-	return v.after(opened, func(t spec.Transition) bool { return len(r.Per) > 0 || !slices.Contains(r.Expect, t.Action) })
+	return v.after(opened, func(t spec.Transition) bool { return by(t) && (len(r.Per) > 0 || !slices.Contains(r.Expect, t.Action)) })
 }
 
 // tellsOldWay reports whether the history of an instance shows if old code has kept it from the new actions that the rule r of next counts.

@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,9 +20,20 @@ func prunedSooner(from, to *indexedVersion) []string {
 	})
 }
 
+// released returns the states that to prunes, and in which a deadline that only from has may keep instances from being pruned.
+func released(from, to *indexedVersion) (states []string) {
+	for _, r := range from.def.GetRules() {
+		if len(r.Expect) > 0 && to.deadlineLike(r) == nil {
+			states = slices.AppendSeq(states, maps.Keys(from.awaiting(r, anyTransition)))
+		}
+	}
+	return slices.DeleteFunc(states, func(state string) bool { return !to.table.HasState(state) || to.retentionIn(state) == forever })
+}
+
 // Expired returns an expression for the instances of own that a move to target would prune at once. It is empty if there can be none.
 func Expired(own, target *typesv1.Specification) string {
-	states := prunedSooner(newIndexedVersion(own), newIndexedVersion(target))
+	from, to := newIndexedVersion(own), newIndexedVersion(target)
+	states := union(prunedSooner(from, to), released(from, to))
 	if len(states) == 0 {
 		return ""
 	}

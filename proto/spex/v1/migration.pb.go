@@ -765,7 +765,7 @@ type ChangeRolloutRequest struct {
 	Action    RolloutAction          `protobuf:"varint,3,opt,name=action,proto3,enum=spex.v1.RolloutAction" json:"action,omitempty"`
 	// Only to begin: the new specification as YAML or JSON.
 	Document string `protobuf:"bytes,4,opt,name=document,proto3" json:"document,omitempty"`
-	// Only to begin: the end of the rollout may prune instances that are past the new retention already. Otherwise such a file is refused.
+	// To begin or abort: instances that are past the retention of the file already may be pruned. Otherwise such a request is refused.
 	Prune         bool `protobuf:"varint,5,opt,name=prune,proto3" json:"prune,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -60,8 +60,12 @@ open line about a source that is behind, since that source may still have steps 
 code. It first waits until the sources have read up to now.`
 	end := func(action spexv1.RolloutAction, cmd *cobra.Command) *cobra.Command {
 		cmd.Args = cli.ExactArgs("NAME")
+		var yes bool
+		if action == spexv1.RolloutAction_ROLLOUT_ACTION_ABORT {
+			cmd.Flags().BoolVar(&yes, "yes", false, "prune the instances that are past the old retention already")
+		}
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
-			return a.WithClient(cmd.Context(), func(c *client.Client) error { return endRollout(cmd.Context(), a, c, args[0], action) })
+			return a.WithClient(cmd.Context(), func(c *client.Client) error { return endRollout(cmd.Context(), a, c, args[0], action, yes) })
 		}
 		return cmd
 	}
@@ -114,7 +118,7 @@ func beginRollouts(ctx context.Context, a *cli.App, c *client.Client, files []st
 	}))
 }
 
-func endRollout(ctx context.Context, a *cli.App, c *client.Client, name string, action spexv1.RolloutAction) error {
+func endRollout(ctx context.Context, a *cli.App, c *client.Client, name string, action spexv1.RolloutAction, prune bool) error {
 	if err := view.AwaitSources(ctx, a, c, name); err != nil {
 		return err
 	}
@@ -129,7 +133,7 @@ func endRollout(ctx context.Context, a *cli.App, c *client.Client, name string, 
 				b.GetSource(), b.GetId())
 		}
 	}
-	r, err := changeRollout(ctx, a, c, &spexv1.ChangeRolloutRequest{Spec: name, Action: action})
+	r, err := changeRollout(ctx, a, c, &spexv1.ChangeRolloutRequest{Spec: name, Action: action, Prune: prune})
 	if r == nil {
 		return err
 	}
