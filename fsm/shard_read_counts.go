@@ -180,7 +180,8 @@ func (s *Shard) CountHeld(namespace, spec string) (all HeldCount, bySpec map[str
 			if spec != "" && !scope.Has(spec) {
 				continue
 			}
-			if all = all.add(st.arrived); len(scope) == 0 || spec != "" {
+			all = all.add(st.arrived)
+			if len(scope) == 0 || spec != "" {
 				scope = machine.SpecScope{spec}
 			}
 			for _, name := range scope {

@@ -74,7 +74,9 @@ func (s *Shard) doubtAboutRequest(rec *judge.InstanceRecord, res *StepResult) st
 	}
 	st, companion := h.At(seq), h.Before(seq)
 	began := res.Effect == typesv1.Effect_EFFECT_BEGAN || res.Effect == typesv1.Effect_EFFECT_ADOPTED
-	if !h.Has(companion) || h.At(companion).Kind != judge.StepImplied && !(began && companion == 1) {
+	isOwnBeginning := began && companion == 1
+	cameWithStep := h.Has(companion) && (isOwnBeginning || h.At(companion).Kind == judge.StepImplied)
+	if !cameWithStep {
 		companion = 0
 	}
 	for _, d := range in.PossibleDeviations().Named() {

@@ -149,7 +149,8 @@ func (r *lossReader) settledConditions(namespace string, list *spexv1.ListDeviat
 			continue
 		}
 		since := cmp.Or(before[line.GetId()], now)
-		if times[line.GetId()] = since; triage.HasSettled(line, now.Sub(since)) {
+		times[line.GetId()] = since
+		if triage.HasSettled(line, now.Sub(since)) {
 			settled = append(settled, digest.Loss{Namespace: namespace, Line: line})
 		}
 	}

@@ -81,7 +81,8 @@ func (f ListInput) unknownPastSpots(
 				}
 			}
 		}
-		if b.Count = past.cases(); b.Count == 0 || b.LastTime != nil && nanos(b.LastTime) < nanos(req.GetSince()) {
+		b.Count = past.cases()
+		if b.Count == 0 || b.LastTime != nil && nanos(b.LastTime) < nanos(req.GetSince()) {
 			continue
 		}
 		names := slices.Sorted(maps.Keys(past.instances))

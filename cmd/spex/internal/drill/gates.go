@@ -136,7 +136,8 @@ func (d *drillWatch) decide(found *drill.Deviations, after *standing) (g gates) 
 		if slices.ContainsFunc(reasons, func(r triage.Reason) bool { return r.BlindSpot != nil && triage.IsUnreadOutbox(r.BlindSpot) }) {
 			failing = 0 // the gate fails for the relay, whose rows may withdraw them
 		}
-		if g.idle = reasons.Idle() != ""; g.idle {
+		g.idle = reasons.Idle() != ""
+		if g.idle {
 			found.Checked = append(found.Checked, "NOTHING WAS CHECKED: "+d.noStep())
 		}
 	}

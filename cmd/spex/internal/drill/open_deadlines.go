@@ -154,7 +154,9 @@ func (s *deadlineSearch) add(open *openDeadlines, in *spexv1.Instance, deadline 
 	inFault := slices.ContainsFunc(s.faults, wait.Spans)
 	one := deadlineCount{count: 1, lastDue: due, instance: in.GetId(), limit: limit}
 	follows := created < s.undone && s.undone <= due && wait.Begin <= s.began
-	if (inFault || follows) && due <= s.giveUp || inFault && (s.expire || !s.excused(open.spec, limit)) {
+	fallsDueInTime := (inFault || follows) && due <= s.giveUp
+	mustBeMet := inFault && (s.expire || !s.excused(open.spec, limit))
+	if fallsDueInTime || mustBeMet {
 		open.awaited.add(one)
 	}
 	switch {

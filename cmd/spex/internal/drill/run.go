@@ -99,8 +99,8 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	}
 	if cut == nil && report.Incomplete != "" {
 		cut = errors.New("the drill could not finish as requested: " + report.Incomplete)
-	} else if cut = cmp.Or(cut, interruption(ctx)); cut != nil {
-		report.Incomplete = cut.Error()
+	} else if why := cmp.Or(cut, interruption(ctx)); why != nil {
+		cut, report.Incomplete = why, why.Error()
 	}
 	failure := cmp.Or(f.brokenPromises(report), gates.failure(f.gate, cut))
 	return finish(a, failure, errors.Join(f.publish(a, report, gates, failure), f.writeHistory(h, final)))

@@ -202,7 +202,8 @@ func runIngest(ctx context.Context, a *cli.App, args []string, o ingestOptions) 
 			before = view.ReadStanding(ctx, a, c, specs...)
 		}
 		counts, err := o.follow(ctx, a, options, args)
-		if err == nil && ctx.Err() != nil && ends && o.gates.Any() {
+		mustReachEnd := ends && o.gates.Any()
+		if mustReachEnd && err == nil && ctx.Err() != nil {
 			err = errors.New("interrupted before the end of the input, so the rest is not checked: run the command again")
 		}
 		if err != nil && counts.Records == 0 {

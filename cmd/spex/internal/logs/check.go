@@ -311,7 +311,8 @@ func warnOfLabels(a *cli.App, s *spec.Specification) {
 // addUnchecked adds to a list what only the reader of the log knows to be unchecked.
 func (c *logCheck) addUnchecked(list *spexv1.ListDeviationsResponse, spec string) {
 	if b := c.clock.untimedSpot(spec); b != nil {
-		if b.Marks = []string{triage.Known}; slices.Contains(c.known, b.Id) {
+		b.Marks = []string{triage.Known}
+		if slices.Contains(c.known, b.Id) {
 			b.State = triage.Known
 		}
 		triage.AddInput(list, b)

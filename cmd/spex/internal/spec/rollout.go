@@ -249,7 +249,9 @@ const (
 // awaitMove waits for the instances that the node had no time to move, and counts those that keep another version.
 func (r *specAppliedJSON) awaitMove(ctx context.Context, a *cli.App, c *client.Client, resp *spexv1.ApplySpecificationResponse, options *spexv1.ApplyOptions) error {
 	move := resp.GetMove()
-	if move == nil && r.Changed && r.PreviousVersion != 0 && r.FirstModel == "specification" && !options.KeepInstances {
+	replacesVersion := r.Changed && r.PreviousVersion != 0
+	shouldMove := replacesVersion && r.FirstModel == "specification" && !options.KeepInstances
+	if shouldMove && move == nil {
 		a.Warnf("%s: a node of v0.8.0 moves no instances: see --rollout and 'spex spec migrate'", r.File)
 	}
 	rest, err := moveAll(ctx, a, c, r.Name, r.Version, move.GetRemaining(), true)
