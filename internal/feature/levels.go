@@ -308,6 +308,10 @@ const (
 	RestoredGone = 14
 	// SelfEndingRollout: a rollout version may have finish_after, and the catalog's leader then ends the rollout.
 	SelfEndingRollout = 14
+	// Threads: close times prove an order only if the steps name one thread. Before, it was enough that nothing told their senders apart.
+	Threads = 14
+	// LoggedActions: a record of a log or topic is merged with the step of a service that has the same action, as a change of a table is.
+	LoggedActions = 14
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a
