@@ -17,7 +17,10 @@ import (
 // prepare returns a copy of a step with the namespace, request id, sender and trace filled in.
 func (c *Client) prepare(ctx context.Context, r *spexv1.TransitionRequest) *spexv1.TransitionRequest {
 	out := proto.CloneOf(r)
-	c.stamp(ctx, stepCall{step: out})
+	if out.EventTime == nil && out.ExpectedSeq == 0 { // a step with its own time or number was collected, perhaps from many goroutines
+		c.addThread(out)
+	}
+	c.addOrigin(ctx, stepCall{step: out})
 	if out.Namespace == "" {
 		out.Namespace = c.opts.Namespace
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -95,6 +96,7 @@ func Dial(ctx context.Context, opts Options) (*Client, error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.stepper = stepper{handler: opts.Handler, timeout: opts.Timeout, exchange: c.exchangeStep, beforePoll: c.pauseForVerdict}
 	c.stamper = newStamper(opts.Sender, opts.TraceID)
+	c.sharedThread = provenance.NamesThread(opts.process)
 	c.clock = newOwnClock(opts.now, alarm)
 	c.home = home{c: c, changed: signal.NewWake()}
 	c.async = newAsyncQueue(c.ctx, opts.Async, opts.Handler, c, alarm)

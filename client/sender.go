@@ -6,10 +6,14 @@ import (
 	"crypto/rand"
 	"net/url"
 	"os"
+	"strconv"
 	"strings"
+
+	"github.com/petermattis/goid"
 
 	"github.com/spexio/spex/internal/verdict/provenance"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // Sender names the program that takes steps: its service, its release and its replica.
@@ -58,6 +62,8 @@ type stamper struct {
 	// sender is nil if there is none. All requests share it.
 	sender  *Sender
 	traceID func(context.Context) string
+	// sharedThread is set if the header of each call names one thread for all its steps.
+	sharedThread bool
 }
 
 func newStamper(sender *Sender, traceID func(context.Context) string) stamper {
@@ -65,11 +71,27 @@ func newStamper(sender *Sender, traceID func(context.Context) string) stamper {
 	if sender != nil && sender.Replica == "" {
 		sender.Replica, _ = os.Hostname() // without a name, the steps have no replica
 	}
-	return stamper{sender, traceID}
+	return stamper{sender: sender, traceID: traceID}
 }
 
-// stamp gives a call the sender and the trace that it lacks, and returns it.
+// stamp gives a call the sender, the thread and the trace that it lacks, and returns it. It must run on the goroutine of the caller.
 func (s stamper) stamp(ctx context.Context, c stepCall) stepCall {
+	if c.step != nil {
+		s.addThread(c.step)
+	}
+	return s.addOrigin(ctx, c)
+}
+
+// addThread names the calling goroutine as the thread that took a step, unless the step shows that it only passes through this program.
+func (s stamper) addThread(step *spexv1.TransitionRequest) {
+	isPassedOn := step.Sender != nil || step.Position != nil || step.Reading != nil
+	if step.Process == "" && !isPassedOn && !s.sharedThread {
+		step.Process = provenance.InThread(thisProcess, strconv.FormatInt(goid.Get(), 36))
+	}
+}
+
+// addOrigin gives a call the sender and the trace that it lacks, and returns it.
+func (s stamper) addOrigin(ctx context.Context, c stepCall) stepCall {
 	sender, trace := c.provenance()
 	*sender = cmp.Or(*sender, s.sender)
 	if *trace == "" && s.traceID != nil {
@@ -92,6 +114,7 @@ func (f stepOrInitOption) applyInit(c *stepCall) { f(c) }
 func (f stepOrInitOption) applyStep(c *stepCall) { f(c) }
 
 // WithSender names the program that took the step, in place of Options.Sender. It is for a program that reports the steps of others.
+// Spex then does not take two steps of one goroutine for steps in turn.
 func WithSender(s *Sender) StepOrInitOption {
 	s = cmp.Or(cleaned(s), &Sender{})
 	return stepOrInitOption(func(c *stepCall) {

@@ -1,10 +1,15 @@
 package client
 
 import (
+	"sync"
 	"testing"
 	"testing/synctest"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/internal/verdict/provenance"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 func TestSenderFromEnvironment(t *testing.T) {
@@ -35,4 +40,34 @@ func TestAStepHasItsVersionAndItsProcess(t *testing.T) {
 			t.Errorf("the header has %q", node.process)
 		}
 	})
+}
+
+func TestAStepNamesTheGoroutineThatTookIt(t *testing.T) {
+	var s stamper
+	threadOf := func(step *spexv1.TransitionRequest) string {
+		return s.stamp(t.Context(), stepCall{step: step}).step.Process
+	}
+	threads := make([]string, 100)
+	var running sync.WaitGroup
+	for i := range threads {
+		running.Go(func() { threads[i] = threadOf(&spexv1.TransitionRequest{}) })
+	}
+	running.Wait()
+	own := threadOf(&spexv1.TransitionRequest{})
+	seen := map[string]bool{own: true}
+	for _, thread := range threads {
+		seen[thread] = true
+	}
+	if len(seen) != len(threads)+1 || !provenance.NamesThread(own) || threadOf(&spexv1.TransitionRequest{}) != own {
+		t.Errorf("this goroutine is %q, and the others are %q", own, threads)
+	}
+	for _, passedOn := range []*spexv1.TransitionRequest{{Sender: &Sender{Service: "bank"}}, {Position: &Position{}}} {
+		if threadOf(passedOn) != "" {
+			t.Errorf("a step of another program became %v", passedOn)
+		}
+	}
+	c := &Client{}
+	if collected := c.prepare(t.Context(), &spexv1.TransitionRequest{RequestId: "r", EventTime: timestamppb.Now()}); collected.Process != "" {
+		t.Errorf("a step of a batch with its own time became %v", collected)
+	}
 }

@@ -49,6 +49,22 @@ func TestCloseStepsProveNoOrder(t *testing.T) {
 	})
 }
 
+func TestCloseStepsProveAnOrderOnlyInOneThread(t *testing.T) {
+	const closed, paid = "begin; close t=10.1s ", "; pay t=10.102s "
+	playRentals(t, feature.Threads, []rentalCase{
+		{"one thread", "rental", closed + paid, "close pay", "close pay"},
+		{"two threads", "rental", closed + "thread=1" + paid + "thread=2", "(order)", "(order)"},
+		{"a process that names no thread", "rental", closed + "thread=none" + paid + "thread=none", "(order)", "close pay"},
+		{"further apart", "rental", closed + "thread=none; pay t=10.201s thread=none", "close pay", "close pay"},
+		{"versions", "rental", closed + "thread=none v=1" + paid + "thread=none v=2", "close pay", "close pay"},
+		{"positions", "rental", closed + "at=a/1" + paid + "at=a/2", "close pay", "close pay"},
+		{"lines that only their times order", "rental", closed + "at=a/1 log=plain" + paid + "at=a/2 log=plain", "(order)", "close pay"},
+		{"two logs of one replica", "rental", closed + "at=a/1 by=a" + paid + "at=b/1 by=a", "(order)", "close pay"},
+		{"a service beside its log", "rental", closed + "by=a" + paid + "at=a/1 by=a log=plain", "(order)", "close pay"},
+		{"two threads share a slow clock", "rental", "begin; close t=10s doubt=20s thread=1; pay t=15s doubt=20s thread=2", "close pay", "(order)"},
+	})
+}
+
 func TestAStepDatedBeforeTheBeginning(t *testing.T) {
 	playRentals(t, feature.Misdated, []rentalCase{
 		{"clears nothing", "rental", "begin; close t=20s; pay t=-5h", "close pay (time)", "(time)"},
@@ -373,7 +389,8 @@ func (w *busyWallet) entries(steps []busy.Step) (entries [][]byte) {
 			w.sent++
 			w.Now = s.Arrives
 			cmds = append(cmds, stepCommand(w.key, s.Action, "", &statev1.Step{
-				RequestId: machinetest.RequestID(s.At, w.sent), EventTime: s.At.UnixNano(), Data: string(rules.DataOf(s.Data)), Stamp: string(provenance.Of(s.Sender, "", nil)),
+				RequestId: machinetest.RequestID(s.At, w.sent), EventTime: s.At.UnixNano(), Data: string(rules.DataOf(s.Data)),
+				Stamp: string(provenance.OfProcess(s.Sender, provenance.InThread("", "1"), "", nil)), // each writer is one thread
 			}))
 		}
 		entries = append(entries, machinetest.Encode(w, w.Now, cmds...))

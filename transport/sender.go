@@ -3,6 +3,7 @@ package transport
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"net/url"
 
 	"google.golang.org/grpc/metadata"
@@ -42,25 +43,46 @@ func senderOf(ctx context.Context) callSender {
 
 // addSender gives a sender to the steps of a request that name none.
 func addSender(req any, sender callSender) {
-	if sender == (callSender{}) {
-		return
-	}
 	switch r := req.(type) {
 	case *spexv1.InitInstanceRequest:
 		r.Sender = cmp.Or(r.Sender, sender.names)
 	case *spexv1.TransitionRequest:
 		if r != nil {
-			r.Sender = cmp.Or(r.Sender, sender.names)
-		}
-		placedByTime := r.GetEventTime() != nil && r.Position == nil && r.ExpectedSeq == 0
-		datedByShard := r != nil && sender.process == provenance.Typed
-		if placedByTime || datedByShard {
-			r.Process = cmp.Or(r.Process, sender.process)
+			r.Sender, r.Process = cmp.Or(r.Sender, sender.names), cmp.Or(r.Process, sender.processOf(r))
 		}
 	case *spexv1.TransitionBatchRequest:
 		for _, step := range r.Transitions {
 			addSender(step, sender)
 		}
+		putInTurn(r.Transitions)
+	}
+}
+
+// processOf returns the process of a step that names none.
+func (s callSender) processOf(r *spexv1.TransitionRequest) string {
+	switch {
+	case provenance.NamesThread(s.process):
+		return s.process
+	case r.Position != nil: // the call comes from a reader of the source
+		return ""
+	case r.ExpectedSeq != 0:
+		return provenance.Numbered
+	}
+	return s.process
+}
+
+// putInTurn gives one thread to the steps of a batch that have nothing else to order them, since they happened in the order given.
+func putInTurn(steps []*spexv1.TransitionRequest) {
+	var thread string
+	for _, r := range steps {
+		hasEvidence := r.GetEventTime() != nil || r.GetPosition() != nil || provenance.NamesThread(r.GetProcess())
+		if r == nil || hasEvidence {
+			continue
+		}
+		if thread == "" {
+			thread = provenance.InThread("", rand.Text()[:8])
+		}
+		r.Process = thread
 	}
 }
 

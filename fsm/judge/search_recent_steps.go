@@ -4,8 +4,6 @@ import (
 	"slices"
 	"sort"
 
-	xxhash "github.com/cespare/xxhash/v2"
-
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
@@ -38,10 +36,8 @@ type recentStep struct {
 	when timeline.Step
 	// rank is the rank of the step, or of the implied step before it if it has one. impliedSeq is the implied step's sequence number, or 0.
 	rank, impliedSeq uint64
-	// replicaHash is a hash of the name of the sender's replica, to tell quickly whether two steps come from different processes. accesses
-	// has the rule states that the step reads or writes. Both are filled in when they are first needed.
-	replicaHash uint64
-	accesses    rules.StateAccesses
+	// accesses has the rule states that the step reads or writes. It is filled in when it is first needed.
+	accesses rules.StateAccesses
 }
 
 // maxCalmRaces is the most races that the recent steps of an instance may have before it counts as busy. A search for a better order of a
@@ -118,7 +114,7 @@ func (r *recentSteps) unordered(i, k int) bool {
 		a, b = b, a
 	}
 	clockMayBeWrong := a.when.Near(&b.when) && (a.when.Uncertainty > 0 || a.when.Seq > b.when.Seq || a.HasFlag(ReportedTwice) || b.HasFlag(ReportedTwice))
-	isClose := a.timesProveNoOrder(b.Step, r.tolerance) && !r.mayShareProcess(a, b) || a.mayBeSkewed(b.Step, r.tolerance)
+	isClose := a.IsCloseTo(b.Step, r.tolerance)
 	if !isClose && !clockMayBeWrong {
 		return false
 	}
@@ -126,18 +122,7 @@ func (r *recentSteps) unordered(i, k int) bool {
 	if a.when.Follows(&b.when, overtaken) || b.when.Follows(&a.when, !overtaken) {
 		return false
 	}
-	return isClose || a.when.OrderUncertain(&b.when, overtaken, a.when.Uncertainty > 0 && r.mayShareProcess(a, b))
-}
-
-// mayShareProcess reports whether one process, with one clock, may have sent both steps. It first compares cached hashes of the names of
-// the senders' replicas. As long as these differ, it has to decode each step's stamp only once.
-func (r *recentSteps) mayShareProcess(a, b *recentStep) bool {
-	for _, st := range [...]*recentStep{a, b} {
-		if st.replicaHash == 0 {
-			st.replicaHash = xxhash.Sum64String(st.Stamp.Fields().Replica)
-		}
-	}
-	return a.replicaHash == b.replicaHash && a.mayShareProcess(b.Step, r.tolerance)
+	return isClose || a.when.OrderUncertain(&b.when, overtaken, a.when.Uncertainty > 0 && a.sharesClock(b.Step, r.tolerance))
 }
 
 // maySwap reports whether the recent steps at the indexes i and k may have happened in either order: nothing proves their order, or they

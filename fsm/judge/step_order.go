@@ -339,15 +339,17 @@ type closeStepCriteria struct {
 	// sourcesApart says that a source counts as a process with a clock of its own, apart from all programs and other sources. Nearly equal
 	// times from the source and from elsewhere then prove no order. It is set from feature.SourcesApart on.
 	sourcesApart bool
+	// threads says that close times prove an order only with evidence that the steps were taken in turn. It is set from feature.Threads on.
+	threads bool
 	// skew is how far the clock of an outbox's database may differ from other clocks, in nanoseconds. Within that time, a step from the
 	// outbox and one from elsewhere have no proved order. It is 0 below feature.OutboxesWait.
 	skew int64
 }
 
-// IsCloseTo reports whether the times of two steps fail to prove their order. Either different processes have dated them at nearly the same
-// time, or one is the row of an outbox, the other is from elsewhere, and they lie within the tolerance.
+// IsCloseTo reports whether the times of two steps fail to prove their order. Either they are nearly the same and the steps may have raced,
+// or one is the row of an outbox, the other is from elsewhere, and they lie within the tolerance.
 func (st *Step) IsCloseTo(o *Step, c closeStepCriteria) bool {
-	return st.timesProveNoOrder(o, c) && !st.mayShareProcess(o, c) || st.mayBeSkewed(o, c)
+	return st.timesProveNoOrder(o, c) && !st.takenInTurn(o, c) || st.mayBeSkewed(o, c)
 }
 
 // timesProveNoOrder reports whether the times of two steps are too near to prove an order, assuming that different processes have dated
@@ -390,10 +392,33 @@ func (st *Step) mayBeSkewed(o *Step, c closeStepCriteria) bool {
 	return first > 0 && last-first <= c.skew
 }
 
-// mayShareProcess reports whether two steps may have been dated by the same process, and so by one clock, since nothing shows otherwise.
+// takenInTurn reports whether there is evidence that two steps did not race: one thread has taken both, or they have their places in one
+// outbox or in one source that proves its order. The lines of a log that only their times order are no such evidence, since many threads
+// write one log.
+func (st *Step) takenInTurn(o *Step, c closeStepCriteria) bool {
+	switch {
+	case !c.threads:
+		return st.legacyOneProcess(o, c)
+	case !st.sameReporter(o):
+		return false
+	case st.HasFlag(FromSource) && st.Source != 0, st.outbox() != 0 && st.outbox() == o.outbox():
+		return true
+	}
+	return st.Stamp.SameThread(o.Stamp)
+}
+
+// sharesClock reports whether one process has dated two steps, so that a wrong clock has moved both alike.
+func (st *Step) sharesClock(o *Step, c closeStepCriteria) bool {
+	if !c.threads {
+		return st.legacyOneProcess(o, c)
+	}
+	return st.sameReporter(o) && st.Stamp.SameProcess(o.Stamp)
+}
+
+// legacyOneProcess stands for takenInTurn and sharesClock below feature.Threads: nothing shows that two processes have dated the steps.
 // Steps from two different log sources count as those of one process only if both name the same replica of a service.
-func (st *Step) mayShareProcess(o *Step, c closeStepCriteria) bool {
-	if !st.Stamp.SameProcess(o.Stamp) {
+func (st *Step) legacyOneProcess(o *Step, c closeStepCriteria) bool {
+	if !st.Stamp.Indistinct(o.Stamp) {
 		return false
 	}
 	if !c.sourcesApart || st.sameReporter(o) {

@@ -18,10 +18,11 @@ import (
 // stampOf gives most steps one of a few releases of one sender. No verdict may depend on it.
 func stampOf(step *statev1.Step) string {
 	n := crc32.ChecksumIEEE([]byte(step.GetRequestId()))
+	thread := provenance.InThread("shop", "1") // a story takes its steps in turn
 	if n%4 == 0 {
-		return string(provenance.Of(&typesv1.Sender{Service: "shop"}, "", nil))
+		return string(provenance.OfProcess(&typesv1.Sender{Service: "shop"}, thread, "", nil))
 	}
-	return string(provenance.Of(&typesv1.Sender{Service: "shop", Release: fmt.Sprint(n % 4)}, fmt.Sprintf("%032x", n), nil))
+	return string(provenance.OfProcess(&typesv1.Sender{Service: "shop", Release: fmt.Sprint(n % 4)}, thread, fmt.Sprintf("%032x", n), nil))
 }
 
 func (m *machines) countStanding(r *statev1.ReportRecord, change int64) {

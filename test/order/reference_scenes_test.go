@@ -119,7 +119,23 @@ func fewerButOthers(happened, told reference.Faults) bool {
 
 func twoProcesses(_ *life, b, a *reference.Step) bool { return a.Process != b.Process }
 
-func oneProcess(_ *life, b, a *reference.Step) bool { return a.Process == b.Process }
+func oneThread(_ *life, b, a *reference.Step) bool { return a.Process == b.Process }
+
+func twoThreads(_ *life, b, a *reference.Step) bool {
+	a.Process, a.Thread = b.Process, b.Thread+1
+	return true
+}
+
+// unnamedThreads is evidence of one process, which names the thread of one step at most.
+func unnamedThreads(l *life, b, a *reference.Step) bool {
+	a.Process, a.Threadless, b.Threadless = b.Process, true, l.dice.oneIn(2)
+	return true
+}
+
+func unnamedSenders(_ *life, b, a *reference.Step) bool {
+	a.Process, b.Process, a.Threadless, b.Threadless = unnamedService, unnamedService, true, true
+	return true
+}
 
 // apartBy returns evidence of two processes, whose times differ by one of some durations.
 func apartBy(durations ...time.Duration) func(*life, *reference.Step, *reference.Step) bool {
@@ -141,7 +157,10 @@ func cutTo(unit time.Duration) func(*life, *reference.Step, *reference.Step) boo
 var (
 	race             = pairScene("a race", onlyToldIsWrong, twoProcesses)
 	raceAtTheLimit   = pairScene("a race at the limit", onlyToldIsWrong, apartBy(100*time.Millisecond, 101*time.Millisecond))
-	raceInOneProcess = pairScene("a race in one process", onlyToldIsWrong, oneProcess)
+	swapInOneThread  = pairScene("the wrong order in one thread", onlyToldIsWrong, oneThread)
+	raceOfThreads    = pairScene("a race of two threads", onlyToldIsWrong, twoThreads)
+	raceInOneProcess = pairScene("a race in a process that names no threads", onlyToldIsWrong, unnamedThreads)
+	raceOfUnnamed    = pairScene("a race of two unnamed senders", onlyToldIsWrong, unnamedSenders)
 	raceInOneSecond  = pairScene("a race in one second", onlyToldIsWrong, cutTo(time.Second))
 	raceInOneMilli   = pairScene("a race in one millisecond", onlyToldIsWrong, cutTo(time.Millisecond))
 	raceWithCause    = pairScene(withCause, onlyToldIsWrong, twoProcesses)

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/reference"
 	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
@@ -164,6 +165,9 @@ func (h *hearing) request(st reference.Step) *spexv1.TransitionRequest {
 	}
 	if st.Cause != 0 {
 		r.After = []string{h.idOfCause(h.step(st.Cause))}
+	}
+	if !isTable(st.Process) && !st.Threadless {
+		r.Process = provenance.InThread("", strconv.Itoa(st.Thread))
 	}
 	switch {
 	case isTable(st.Process):

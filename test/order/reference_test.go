@@ -19,8 +19,9 @@ var allSpecifications = []reference.Specification{reference.Rental, reference.Wa
 
 var (
 	scenesOfServices = []scene{
-		mistake, silence, stall, race, race, raceAtTheLimit, raceInOneProcess, raceInOneSecond, raceInOneMilli, raceWithCause, slowClock, clash, sentAgain,
+		mistake, silence, stall, race, race, raceAtTheLimit, swapInOneThread, raceInOneSecond, raceInOneMilli, raceWithCause, slowClock, clash, sentAgain,
 	}
+	scenesOfThreads  = []scene{mistake, silence, swapInOneThread, raceOfThreads, raceInOneProcess, raceOfUnnamed, clash}
 	scenesOfVersions = []scene{mistake, silence, race, raceWithOneRead, lateTimes, clash, sentAgain}
 	scenesOfTables   = []scene{mistake, silence, race, race, race, raceInOneMilli, slowClock, clash}
 	scenesOfHoles    = []scene{mistake, mistake, mistake, silence, hole, hole, mistakeNearHole, race, clash}
@@ -36,6 +37,8 @@ var settings = []setting{
 	{name: "hard-bursts", lives: 60, steps: 2, scenesApart: 1, scenes: []scene{burst, handovers}, tangled: true},
 	{name: "trades", lives: 3, steps: 10, scenesApart: 8, scenes: []scene{trade}, only: &reference.Card},
 	{name: "exact", lives: 8, steps: 25, scenesApart: 8, scenes: scenesOfServices, exact: true},
+	{name: "threads", lives: 18, steps: 25, scenesApart: 5, scenes: scenesOfThreads},
+	{name: "exact-threads", lives: 6, steps: 25, scenesApart: 5, scenes: scenesOfThreads, exact: true},
 	{name: "versions", lives: 4, steps: 25, scenesApart: 8, scenes: scenesOfVersions, versions: true},
 	{name: "tables", lives: 4, steps: 25, scenesApart: 8, scenes: scenesOfTables, tables: true, onlyTables: true},
 	{name: "beside", lives: 4, steps: 20, scenesApart: 8, scenes: scenesOfTables, tables: true},

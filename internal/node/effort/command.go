@@ -29,6 +29,8 @@ type Command struct {
 type order struct {
 	eventTime        int64
 	version, process uint64
+	// thread is 0 if the step may have raced with any other step, even one of its process.
+	thread uint64
 	// doubtful is set if the command may have the history judged again, whatever came before it.
 	doubtful bool
 	// free is set for a step of a named process, whose time alone gives it its place.
@@ -69,11 +71,15 @@ func orderOf(cmd *statev1.Command) order {
 	}
 	sender := provenance.Stamp(step.GetStamp()).Fields()
 	o := order{eventTime: step.GetEventTime(), version: step.GetVersion(), doubtful: step.GetDoubtMillis() != 0}
-	o.process = maphash.Comparable(hashSeed, [...]string{sender.Service, sender.Replica, sender.Process})
-	if position := step.GetObservation().GetPosition(); position != nil && !position.GetGlobal() {
+	o.process = maphash.Comparable(hashSeed, [...]string{sender.Service, sender.Replica, provenance.WithoutThread(sender.Process)})
+	position := step.GetObservation().GetPosition()
+	if position != nil && !position.GetGlobal() {
 		o.version = position.GetMajor()
 	}
-	hasFixedPlace := step.GetExpectedSeq() != 0 || step.GetBehind() != "" || step.GetObservation().GetPosition() != nil
+	if position != nil || provenance.NamesThread(sender.Process) {
+		o.thread = o.process ^ maphash.String(hashSeed, sender.Process)
+	}
+	hasFixedPlace := step.GetExpectedSeq() != 0 || step.GetBehind() != "" || position != nil
 	o.free = sender.Replica != "" && o.eventTime != 0 && !o.doubtful && !hasFixedPlace
 	return o
 }
@@ -88,7 +94,7 @@ func (o order) plainlyFollows(before order) bool {
 	case o.eventTime <= before.eventTime:
 		return false
 	}
-	return o.process == before.process || !timeline.Close(before.eventTime, o.eventTime)
+	return o.thread != 0 && o.thread == before.thread || !timeline.Close(before.eventTime, o.eventTime)
 }
 
 // trail follows the order of one instance's commands.
@@ -105,7 +111,7 @@ func (t trail) then(next order) trail {
 		t.risky = judge.MaxReplayed
 	}
 	if next.eventTime == 0 {
-		next.eventTime, next.process = t.last.eventTime, t.last.process
+		next.eventTime, next.thread = t.last.eventTime, t.last.thread
 	}
 	t.last = next
 	return t

@@ -52,11 +52,12 @@ func (r *replica) admits(cmds []*statev1.Command) int {
 	return room
 }
 
-// stepsOf returns the steps with the numbers from first to last. Unless they are changed, they are of one wallet and process,
+// stepsOf returns the steps with the numbers from first to last. Unless they are changed, they are of one wallet and thread,
 // and 10 ms apart.
 func stepsOf(first, last int, changes ...func(int, *statev1.Step)) (cmds []*statev1.Command) {
 	for i := first; i <= last; i++ {
 		step := &statev1.Step{Key: &statev1.Key{Namespace: "shop", Id: "w"}, EventTime: 5e9 + int64(i)*1e7 + 1}
+		step.Stamp = string(provenance.OfProcess(nil, "p#1", "", nil))
 		for _, change := range changes {
 			change(i, step)
 		}
@@ -82,11 +83,15 @@ func TestOnlyStepsInPlainOrderFillAnEntry(t *testing.T) {
 		"without times":        {func(_ int, s *statev1.Step) { s.EventTime = 0 }, 500},
 		"processes, far apart": {func(i int, s *statev1.Step) { ownProcess(i, s); s.EventTime *= 200 }, 500},
 		"processes, close":     {ownProcess, riskyOfOne},
-		"backwards":            {backwards, riskyOfOne},
-		"late, but in order":   {func(_ int, s *statev1.Step) { s.EventTime -= 5e8 }, riskyOfOne},
-		"in doubt":             {func(_ int, s *statev1.Step) { s.DoubtMillis = 50 }, riskyOfOne},
-		"at one time":          {func(_ int, s *statev1.Step) { s.EventTime = 9e9 }, 1 + riskyOfOne},
-		"falling versions":     {func(i int, s *statev1.Step) { s.Version = new(uint64(1000 - i)) }, 1 + riskyOfOne},
+		"threads, close": {func(i int, s *statev1.Step) {
+			s.Stamp = string(provenance.OfProcess(nil, fmt.Sprint("p#", i), "", nil))
+		}, riskyOfOne},
+		"unnamed, close":     {func(_ int, s *statev1.Step) { s.Stamp = "" }, riskyOfOne},
+		"backwards":          {backwards, riskyOfOne},
+		"late, but in order": {func(_ int, s *statev1.Step) { s.EventTime -= 5e8 }, riskyOfOne},
+		"in doubt":           {func(_ int, s *statev1.Step) { s.DoubtMillis = 50 }, riskyOfOne},
+		"at one time":        {func(_ int, s *statev1.Step) { s.EventTime = 9e9 }, 1 + riskyOfOne},
+		"falling versions":   {func(i int, s *statev1.Step) { s.Version = new(uint64(1000 - i)) }, 1 + riskyOfOne},
 	} {
 		onReplica(t, func(t *testing.T, r *replica) {
 			next := stepsOf(101, 600, tt.change)

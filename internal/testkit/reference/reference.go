@@ -54,6 +54,9 @@ type Step struct {
 	Tolerance time.Duration
 	// Process is who has told of the step. Each table is a process.
 	Process string
+	// Thread tells apart the threads of a process, each of which takes its steps in turn. Threadless is set if the report names none.
+	Thread     int
+	Threadless bool
 	// Committed is set if Time is that of a commit. There is one database.
 	Committed bool
 	// Version is that of the row, and Cause the number of a step that this step names. Either may be 0.
@@ -89,6 +92,10 @@ func versionsDiffer(a, b Step) bool {
 	return a.Version != 0 && b.Version != 0 && a.Version != b.Version
 }
 
+func inOneThread(a, b Step) bool {
+	return a.Process == b.Process && a.Thread == b.Thread && !a.Threadless && !b.Threadless
+}
+
 // proves reports whether the evidence proves the order of two steps. The plain reading has a before b.
 func (l Life) proves(a, b Step) bool {
 	apart := b.Time - a.Time
@@ -101,7 +108,7 @@ func (l Life) proves(a, b Step) bool {
 		return true
 	case b.Arrived < a.Arrived && apart <= a.Tolerance: // a clock may be wrong
 		return false
-	case a.Process == b.Process:
+	case inOneThread(a, b):
 		return true
 	case a.Time%time.Second == 0 && apart < time.Second:
 		return false

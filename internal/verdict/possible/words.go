@@ -16,7 +16,7 @@ const sendVersions = "Send the version of the database row with each step, so th
 // orderWords has two sentences for each reason why the order of steps is unknown: the explanation, and the one thing that would decide it.
 var orderWords = map[string]struct{ why, remedy string }{
 	CloseSteps: {
-		"The steps would be correct in another order, and two processes took them too close together to tell which came first.",
+		"The steps would be correct in another order, and they are too close together to tell which came first: nothing shows that one thread took both.",
 		sendVersions,
 	},
 	SameVersion: {

@@ -22,6 +22,27 @@ const (
 // the shard's clock dates all their steps, from feature.TypedSteps on.
 const Typed = "__typed__"
 
+// beforeThread stands between the name of a process and that of its thread, as in "3f9a61c2#17". A thread is whatever takes its steps one
+// after the other, such as a goroutine or a task.
+const beforeThread = "#"
+
+// Numbered is the process of the steps that name their own sequence numbers, and no process. The numbers put them in turn, as a thread does.
+const Numbered = beforeThread + "numbered"
+
+// InThread returns the value of the field Process for one thread of a process.
+func InThread(process, thread string) string { return process + beforeThread + thread }
+
+// NamesThread reports whether a value of the field Process names a single thread. A person who types commands counts as one.
+func NamesThread(process string) bool {
+	return process == Typed || strings.Contains(process, beforeThread)
+}
+
+// WithoutThread returns a value of the field Process without the name of its thread.
+func WithoutThread(process string) string {
+	process, _, _ = strings.Cut(process, beforeThread)
+	return process
+}
+
 // separator stands between the fields of a Stamp.
 const separator = "\x00"
 
@@ -36,7 +57,7 @@ type Stamp string
 // Fields has the values of a Stamp.
 type Fields struct {
 	Service, Release, Replica, Changes, Transaction, Trace string
-	// Process tells apart the processes of one replica. It is evidence of order, and is not shown.
+	// Process tells apart the processes of one replica, and may name a thread (InThread). It is evidence of order, and is not shown.
 	Process string
 }
 
@@ -126,8 +147,23 @@ func (s Stamp) IsTyped() bool {
 	return strings.HasSuffix(replica, beforeProcess+Typed)
 }
 
-// SameProcess reports whether nothing tells the senders of two steps apart.
+// SameThread reports whether two steps name one thread of one sender.
+func (s Stamp) SameThread(other Stamp) bool {
+	service, replica := s.sender()
+	otherService, otherReplica := other.sender()
+	_, process, _ := strings.Cut(replica, beforeProcess)
+	return service == otherService && replica == otherReplica && NamesThread(process)
+}
+
+// SameProcess reports whether two steps name one process of one sender, whatever their threads.
 func (s Stamp) SameProcess(other Stamp) bool {
+	a, b := s.Fields(), other.Fields()
+	process := WithoutThread(a.Process)
+	return a.Service == b.Service && a.Replica == b.Replica && process != "" && process == WithoutThread(b.Process)
+}
+
+// Indistinct reports whether nothing tells the senders of two steps apart. Below feature.Threads, that counts as one thread.
+func (s Stamp) Indistinct(other Stamp) bool {
 	service, replica := s.sender()
 	otherService, otherReplica := other.sender()
 	if service != otherService || replica == otherReplica {

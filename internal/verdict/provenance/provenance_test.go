@@ -28,7 +28,36 @@ func FuzzStamp(f *testing.F) {
 	})
 }
 
-func TestSameProcess(t *testing.T) {
+func TestOnlyNamesShowOneThreadOrProcess(t *testing.T) {
+	of := func(replica, process string) Stamp {
+		return Fields{Service: "shop", Replica: replica, Process: process}.stamp()
+	}
+	for name, c := range map[string]struct {
+		one, other      Stamp
+		thread, process bool
+	}{
+		"no senders":             {"", "", false, false},
+		"one replica":            {of("r1", ""), of("r1", ""), false, false},
+		"a replica like threads": {of("r#1", ""), of("r#1", ""), false, false},
+		"one process":            {of("r1", "p"), of("r1", "p"), false, true},
+		"one names no thread":    {of("r1", "p#1"), of("r1", "p"), false, true},
+		"two threads":            {of("r1", "p#1"), of("r1", "p#2"), false, true},
+		"one thread":             {of("r1", "p#1"), Fields{"shop", "2.4", "r1", "orders", "7", "trace", "p#1"}.stamp(), true, true},
+		"forked processes":       {of("r1", "p#1"), of("r1", "q#1"), false, false},
+		"two replicas":           {of("r1", "p#1"), of("r2", "p#1"), false, false},
+		"two services":           {of("r1", "p#1"), Fields{Replica: "r1", Process: "p#1"}.stamp(), false, false},
+		"typed":                  {of("", Typed), of("", Typed), true, true},
+		"numbered":               {of("", Numbered), of("", Numbered), true, false},
+	} {
+		for _, s := range [][2]Stamp{{c.one, c.other}, {c.other, c.one}} {
+			if s[0].SameThread(s[1]) != c.thread || s[0].SameProcess(s[1]) != c.process {
+				t.Errorf("%s: want one thread %t, and one process %t", name, c.thread, c.process)
+			}
+		}
+	}
+}
+
+func TestIndistinct(t *testing.T) {
 	of := func(service, replica, process string) Stamp {
 		return Fields{Service: service, Replica: replica, Process: process}.stamp()
 	}
@@ -51,7 +80,7 @@ func TestSameProcess(t *testing.T) {
 		"two services":                  {of("shop", "r1", "p1"), of("bank", "r1", "p1"), false},
 		"a sender and none":             {of("shop", "", ""), "", false},
 	} {
-		if c.one.SameProcess(c.other) != c.want || c.other.SameProcess(c.one) != c.want {
+		if c.one.Indistinct(c.other) != c.want || c.other.Indistinct(c.one) != c.want {
 			t.Errorf("%s: want %t", name, c.want)
 		}
 	}
