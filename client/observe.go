@@ -63,7 +63,7 @@ func WithAdopt(spec string) StepOption {
 func WithSkipUnknown() StepOption { return stepOption(func(c *stepCall) { c.step.SkipUnknown = true }) }
 
 // WithBegins begins an instance of this specification in the state of the step. Unlike Init, it can have a position
-// and data, and for a known instance it is a step to that state.
+// and data, and a known instance is no error: it takes the step, and a request without an action or a state changes nothing.
 func WithBegins(spec string) StepOption {
 	return stepOption(func(c *stepCall) { c.step.Spec, c.step.Begins = spec, true })
 }

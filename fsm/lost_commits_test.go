@@ -155,7 +155,7 @@ func TestLostCommits(t *testing.T) {
 		{"a previous value", lent + "C drive km=1; C drive km=2; C loses n=1; C drive km=2; C drive km=3", "meter?", "C:drive"},
 		{"the value after that", lent + "C drive km=1; C drive km=2; C loses n=1; C drive km=2; C drive km=2", "meter meter?", "C:drive"},
 		{"versions come again", "A begin v=1; A book v=2; A pay v=3; A lend v=4; A loses n=2; A cancel v=3", "cancel?", "A:pay,lend"},
-		{"the id comes again", booked + "A loses n=2; A begin most=9; A book; A tip n=5", "__unknown__? modest?", "A:begin,book"},
+		{"the id comes again", booked + "A loses n=2; A begin most=9; A book; A tip n=5", "book? modest?", "A:begin,book"},
 		{"metadata stand", booked + "A loses n=1; A tip n=5", "modest", "A:book"},
 		{"more steps than a log tells apart", paid + notes("B", 200) + "B loses n=201; B pay", "pay?", "B:,note"},
 		{"a busy instance", paid + notes("B", 200) + "B loses n=2; B pay", "pay", "B:note"},

@@ -263,7 +263,7 @@ func (s *Shard) observe(key machine.Key, rec *judge.InstanceRecord, c *statev1.S
 		return s.storeNoStep(key, rec, c, req, judge.EffectForgotten)
 	}
 	version := s.judge.Spec(in.Spec)
-	c = version.AsCreation(in, c)
+	c = s.judge.AsCreation(version, in, c)
 	p := s.pipelineFor(rec, version, c)
 	if novelty := in.Novelty(c); novelty != judge.RowNew {
 		return p.finish(p.judgeWithRows(nil, novelty, &req), &req)

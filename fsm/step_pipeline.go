@@ -159,6 +159,9 @@ func (p *stepPipeline) judgeAt(at insertionPoint, req judge.StepRequest) stepIns
 	if at.byTime {
 		p.judge.ArrivalDelays.ObserveStep(p.version.Key, req.EventTime, p.entry.Now)
 	}
+	if at.kind != asBeginning && p.isBareBeginning(&req) {
+		return p.judgeRepeatedBeginning(at, &req)
+	}
 	switch at.kind {
 	case asBeginning:
 		return p.judgeAsBeginning(at, &req)
@@ -175,6 +178,24 @@ func (p *stepPipeline) judgeAt(at insertionPoint, req judge.StepRequest) stepIns
 		return p.judgeObservedAtEnd(&req)
 	}
 	return p.judgePlainAtEnd(&req)
+}
+
+// isBareBeginning reports whether the request is a beginning that names neither a step nor a state.
+func (p *stepPipeline) isBareBeginning(req *judge.StepRequest) bool {
+	begins := p.cmd.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS
+	return begins && p.judge.IsBareBeginning(p.judge.VersionForRequest(p.version, p.in, req), p.cmd)
+}
+
+// judgeRepeatedBeginning deals with a bare beginning that does not replace the beginning of its instance. It is no step, whenever it has
+// happened. If the instance lists it as missing, the result asks for another insertion point, which ends that entry.
+func (p *stepPipeline) judgeRepeatedBeginning(at insertionPoint, req *judge.StepRequest) stepInsertionResult {
+	switch {
+	case at.kind == atMissingStep:
+		return notInserted()
+	case judge.HasRowFields(p.cmd.GetObservation()):
+		return p.judgeWithRows(nil, judge.RowNew, req)
+	}
+	return noStep(judge.EffectUnchanged)
 }
 
 // judgePlainAtEnd judges a plain step after all others. If the step names no state, the specification decides where the action leads.

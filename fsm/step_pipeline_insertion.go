@@ -418,7 +418,10 @@ func (p *stepPipeline) gatherEvidence(req *judge.StepRequest) judge.OrderEvidenc
 		return judge.OrderEvidence{}
 	}
 	e := judge.EvidenceOf(p.cmd, req, p.entry.Now)
-	if !e.HasFlag(judge.Movable) || p.omits.misdating || p.judge.IsRivalClaim(p.in, p.cmd) {
+	if !e.HasFlag(judge.Movable) || p.omits.misdating {
+		return e
+	}
+	if p.judge.IsRivalClaim(p.in, p.cmd) || p.judge.IsEarlierBeginning(p.version, p.in, p.cmd, req.EventTime) {
 		return e
 	}
 	dated := judge.StepRequest{StepPayload: req.StepPayload, Arrived: req.Arrived, OrderEvidence: e}

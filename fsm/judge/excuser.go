@@ -52,6 +52,11 @@ func (x FaultExcuser) judgeAfterMissingSteps(t model.Transition, req *StepReques
 	if !c.Explains() {
 		return c, r
 	}
+	usual, ok := x.Version.usualTransition(t.From, t.Action)
+	mayLeadAsUsual := ok && slices.Contains(c.To, usual.To) && x.Judge.Entry.Level >= feature.OnlyAhead
+	if mayLeadAsUsual && t.From == t.To && !x.namesTarget(&next) { // it has kept the state only because it seemed forbidden
+		t.To = usual.To
+	}
 	if x.Version.Table().HasState(t.To) && !slices.Contains(c.To, t.To) {
 		t.To = c.To[0]
 	}

@@ -64,20 +64,23 @@ func (j *Judge) NoteClaim(e *OrderEvidence, version *SpecVersionState, c *statev
 // AsCreation returns the observation c for a live instance, or a copy if c is a record of a whole history that must not be an ordinary
 // step, since it tells of the creation. A specification need not have that record's action, such as "created". That is so for a second
 // delivery of the record that began the instance, and for one that is no later than a beginning which was not guessed.
-func (sv *SpecVersionState) AsCreation(in *Instance, c *statev1.Step) *statev1.Step {
+func (j *Judge) AsCreation(version *SpecVersionState, in *Instance, c *statev1.Step) *statev1.Step {
 	if !hasWholeHistory(c) || c.GetAction() == "" || !in.History.Has(1) {
 		return c
 	}
 	first := in.History.At(1)
 	if c.GetAction() == first.Extra.GetRecordAction() && c.GetEventTime() >= first.EventTime {
 		repeated := proto.CloneOf(c)
-		repeated.Action, repeated.ToState = "", cmp.Or(c.GetToState(), first.T.To)
+		repeated.Action = ""
+		if j.Entry.Level < feature.BareBeginnings {
+			repeated.ToState = cmp.Or(c.GetToState(), first.T.To)
+		}
 		return repeated
 	}
 	if first.HasFlag(GuessedBeginning) || c.GetEventTime() == 0 || c.GetEventTime() > first.EventTime {
 		return c
 	}
-	if _, isStep := sv.FirstStepFor(c, ""); isStep {
+	if _, isStep := version.FirstStepFor(c, ""); isStep {
 		return c
 	}
 	creation := proto.CloneOf(c)
@@ -116,6 +119,8 @@ func (j *Judge) ReviseBeginning(
 	replaces := first.HasFlag(GuessedBeginning) && apart <= tolerance
 	if j.IsRivalClaim(draft, c) {
 		replaces = j.beatsFirstClaim(version, draft, &begin, c)
+	} else if j.IsEarlierBeginning(version, draft, c, begin.Happened()) {
+		replaces = true
 	}
 	switch {
 	case replaces && !first.HasFlag(ReplayBarrier):
@@ -130,6 +135,19 @@ func (j *Judge) ReviseBeginning(
 		return nil
 	}
 	return j.reviseFrom(1, rec, version, draft)
+}
+
+// IsEarlierBeginning reports whether the observation c begins its instance just as the first step did, but clearly earlier. Any process may
+// begin a voucher, and the steps of the slowest one must not seem older than the voucher. at is the time of c, and c may be nil.
+func (j *Judge) IsEarlierBeginning(version *SpecVersionState, in *Instance, c *statev1.Step, at int64) bool {
+	isCreation := c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS && !hasWholeHistory(c)
+	if !isCreation || j.Entry.Level < feature.BareBeginnings || !in.History.Has(1) {
+		return false
+	}
+	first := in.History.At(1)
+	begin, _ := version.FirstStepFor(c, "")
+	isAlike := first.Kind == StepReported && !first.HasFlag(NamedState) && first.T.To == begin.T.To
+	return isAlike && at != 0 && at < first.Happened()-version.TimeSettings.Tolerance
 }
 
 // beatsFirstClaim reports whether begin, the beginning that the claim c makes, happened before the record that has begun the instance.
@@ -160,7 +178,7 @@ func (sv *SpecVersionState) looksLikeCreation(beginning *Step) bool {
 }
 
 // replaceBeginning makes begin the first step of a draft. The record behind the former first step becomes an ordinary step, unless it has
-// one already.
+// one already, or names neither a step nor a state.
 func (j *Judge) replaceBeginning(version *SpecVersionState, draft *Instance, begin Step) {
 	former := *draft.History.At(1)
 	kept := FromSource | HasVersion | GuessedBeginning
@@ -177,9 +195,12 @@ func (j *Judge) replaceBeginning(version *SpecVersionState, draft *Instance, beg
 	if !adoptedByState && !former.HasFlag(standsForRecord) {
 		return
 	}
-	if action := former.Extra.GetRecordAction(); action != "" && action != begin.Extra.GetRecordAction() {
+	switch action := former.Extra.GetRecordAction(); {
+	case action != "" && action != begin.Extra.GetRecordAction():
 		former.T = &model.Transition{Action: action, To: former.T.To}
-	} else {
+	case !former.HasFlag(NamedState) && j.Entry.Level >= feature.BareBeginnings:
+		return
+	default:
 		former.Kind, former.Flags = StepInferred, former.Flags|NamedState
 	}
 	former.Flags = former.Flags&^(GuessedBeginning|standsForRecord|NewestSoFar) | Movable

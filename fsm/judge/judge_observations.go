@@ -71,6 +71,10 @@ func (j *Judge) PlanSteps(
 		}
 	case statev1.Observation_MODE_SNAPSHOT:
 		return nil, nil
+	case statev1.Observation_MODE_BEGINS:
+		if j.IsBareBeginning(version, c) {
+			return nil, nil
+		}
 	case statev1.Observation_MODE_RESYNC:
 		return []StepFromObservation{{T: model.Transition{From: state, Action: spec.Resync, To: c.GetToState()}, Kind: StepResynced}}, nil
 	}
@@ -80,14 +84,33 @@ func (j *Judge) PlanSteps(
 // requestedTransition returns the transition that the request c names for an instance in a state. Its action or its target is empty if c
 // leaves that out. It begins in the old state that c names, or else in the parameter state.
 func (j *Judge) requestedTransition(version *SpecVersionState, state string, c *statev1.Step) model.Transition {
-	o := c.GetObservation()
-	t := model.Transition{From: cmp.Or(o.GetFromState(), state), Action: c.GetAction(), To: c.GetToState()}
-	isOrdinary := hasWholeHistory(c) && j.LooksUp(version)
-	mayOnlyCreate := o.GetMode() == statev1.Observation_MODE_BEGINS && !isOrdinary && !version.beginsBy(t.Action)
-	if mayOnlyCreate && (j.Entry.Level < feature.Adoption || !version.isWrongFirstAction(t.Action, t.To)) {
-		t.Action, t.To = "", cmp.Or(t.To, version.Definition.GetInitialState(), state)
+	t := model.Transition{From: cmp.Or(c.GetObservation().GetFromState(), state), Action: c.GetAction(), To: c.GetToState()}
+	if !j.onlyCreates(version, c) {
+		return t
+	}
+	t.Action = ""
+	if j.Entry.Level < feature.BareBeginnings {
+		t.To = cmp.Or(t.To, version.Definition.GetInitialState(), state)
 	}
 	return t
+}
+
+// onlyCreates reports whether c is a beginning whose action is no step: it has none, or only a word for the creation, such as "created".
+func (j *Judge) onlyCreates(version *SpecVersionState, c *statev1.Step) bool {
+	if c.GetObservation().GetMode() != statev1.Observation_MODE_BEGINS {
+		return false
+	}
+	if hasWholeHistory(c) && j.LooksUp(version) {
+		return c.GetAction() == "" && j.Entry.Level >= feature.BareBeginnings
+	}
+	isWrongStep := j.Entry.Level >= feature.Adoption && version.isWrongFirstAction(c.GetAction(), c.GetToState())
+	return !version.beginsBy(c.GetAction()) && !isWrongStep
+}
+
+// IsBareBeginning reports whether c is a beginning that names neither a step nor a state. It says only that its instance exists, so it is
+// no step of a known instance.
+func (j *Judge) IsBareBeginning(version *SpecVersionState, c *statev1.Step) bool {
+	return j.Entry.Level >= feature.BareBeginnings && c.GetToState() == "" && j.onlyCreates(version, c)
 }
 
 // planTransition appends to the list steps what a request for the transition t means for an instance in a state. If t begins in another

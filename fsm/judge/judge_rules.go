@@ -78,6 +78,9 @@ func (j *Judge) baseRuleStep(version *SpecVersionState, in *Instance, seq uint64
 		}
 	} else {
 		st.Stays = version.Table().MakesNoProgress(*kept.T)
+		if kept.Verdict != typesv1.Verdict_VERDICT_OK && j.Entry.Level >= feature.OnlyAhead {
+			st.Forbidden, st.Ahead = true, version.actionsAhead(st.To).MayHave
+		}
 	}
 	if kept.Database != 0 && version.RuleSet.Len() > 0 {
 		if before := in.History.Before(seq); before != 0 && kept.sameTransaction(in.History.At(before)) {

@@ -404,7 +404,7 @@ func (j *Judge) TargetFrom(version *SpecVersionState, key machine.Key, from, act
 }
 
 // targets lists the states to which an action may lead from a state, by the specification or else by the model. If neither allows the
-// action there, it goes by where the action leads from other states.
+// action there, the instance moves on if it may have skipped steps, and else keeps its state (lookup.Table.ForbiddenTarget).
 func (j *Judge) targets(version *SpecVersionState, from, action string) []string {
 	if j.Entry.Level < feature.Lookup {
 		to, _ := version.transitionMap().Leads(from, action)
@@ -428,10 +428,43 @@ func (j *Judge) targets(version *SpecVersionState, from, action string) []string
 	case len(seen) > 0:
 		return seen
 	}
-	if to, _ := version.transitionMap().Leads(from, action); len(to) == 1 {
-		return []string{table.Unmoved(model.Transition{From: from, Action: action, To: to[0]})}
+	guess, ok := version.usualTransition(from, action)
+	switch {
+	case !ok:
+		return nil
+	case j.Entry.Level < feature.OnlyAhead:
+		return []string{table.Unmoved(guess)}
 	}
-	return nil
+	return []string{table.ForbiddenTarget(guess)}
+}
+
+// usualTransition returns the transition from a state to where an action leads from other states. ok is false unless that is one state.
+func (sv *SpecVersionState) usualTransition(from, action string) (t model.Transition, ok bool) {
+	to, _ := sv.transitionMap().Leads(from, action)
+	if len(to) != 1 {
+		return t, false
+	}
+	return model.Transition{From: from, Action: action, To: to[0]}, true
+}
+
+// wouldMove reports whether a version allows the action of t, which has kept its state because another version forbids it.
+func (j *Judge) wouldMove(version *SpecVersionState, t model.Transition) bool {
+	return j.Entry.Level >= feature.OnlyAhead && t.From == t.To && version.Table().Enables(t.From, t.Action)
+}
+
+// keepsTarget reports whether a stored step that has named no state keeps the target of its transition t, if a replay finds it in the given
+// state. It does if that is one of several targets there. So does a forbidden step from below feature.OnlyAhead that is still in its place,
+// since it and the steps after it have been counted with that target.
+func (j *Judge) keepsTarget(version *SpecVersionState, state string, t model.Transition) bool {
+	targets := j.targets(version, state, t.Action)
+	if len(targets) != 1 {
+		return slices.Contains(targets, t.To)
+	}
+	if j.Entry.Level < feature.OnlyAhead || state != t.From || targets[0] == t.To {
+		return false
+	}
+	guess, ok := version.usualTransition(state, t.Action)
+	return ok && targets[0] == version.Table().ForbiddenTarget(guess) && t.To == version.Table().Unmoved(guess)
 }
 
 // A step can name its causes: the steps that it follows from. Such a step must be allowed twice: in the current

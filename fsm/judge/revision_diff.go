@@ -306,7 +306,8 @@ func (rd *revisionDiff) keepEarlierPossibleDeviations() {
 func (w *findingWithdrawal) presentVersionMayAllow(d *possible.Deviation, seq uint64) bool {
 	if d.Kind == ledger.Step {
 		t := machine.TransitionOf(d.Transition)
-		return w.version.allowsByName(t) || w.version.Rollout != nil && w.version.Rollout.rolloutVersion.allowsByName(t)
+		mayAllow := func(version *SpecVersionState) bool { return version.allowsByName(t) || w.judge.wouldMove(version, t) }
+		return mayAllow(w.version) || w.version.Rollout != nil && mayAllow(w.version.Rollout.rolloutVersion)
 	}
 	then, _ := w.versions.At(seq, w.version, nil)
 	change := rules.Compare(then.RuleSet, w.version.RuleSet)

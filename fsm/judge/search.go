@@ -310,7 +310,10 @@ func (o *orderSearch) overrulesEarlierVersion() bool {
 			continue
 		}
 		earlier, _ := o.judge.VersionSpansOf(o.rec).At(seq, o.version, nil)
-		if !earlier.Retired && earlier.allowsByName(*st.T) && !o.version.allowsByName(*st.T) {
+		if earlier.Retired || o.version.allowsByName(*st.T) {
+			continue
+		}
+		if earlier.allowsByName(*st.T) || !st.HasFlag(NamedState) && o.judge.wouldMove(earlier, *st.T) {
 			return true
 		}
 	}

@@ -182,8 +182,8 @@ func (sv *SpecVersionState) StatesBefore(action string) (states []string) {
 }
 
 // ActionToRepeat returns the action by which to tell whether a step repeats one whose commit a database has lost. That is its own action,
-// or spec.Initialisation for the beginning of an instance. A second beginning is stored as a step into the initial state whose action Spex
-// has inferred, so such a step counts as a beginning too.
+// or spec.Initialisation for the beginning of an instance. A second beginning that names the initial state is stored as a step there whose
+// action Spex has inferred, so such a step counts as a beginning too.
 func (sv *SpecVersionState) ActionToRepeat(st *Step) string {
 	if st.T.From == "" || st.Kind == StepInferred && st.T.To == sv.Definition.GetInitialState() {
 		return spec.Initialisation

@@ -312,6 +312,11 @@ const (
 	Threads = 14
 	// LoggedActions: a record of a log or topic is merged with the step of a service that has the same action, as a change of a table is.
 	LoggedActions = 14
+	// BareBeginnings: a beginning that names neither an action nor a state is no step of a known instance. Of several, the earliest counts.
+	BareBeginnings = 14
+	// OnlyAhead: a forbidden step leads only to a state that lies ahead of its instance, and opens only the deadlines that an allowed step
+	// could still meet.
+	OnlyAhead = 14
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

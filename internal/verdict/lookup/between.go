@@ -44,7 +44,7 @@ func (t *Table) ActionBetween(from, to string) string {
 // actionsBetween returns the actions that lead from one state to another with any internal steps around them, sorted. It has
 // spec.Internal if internal steps alone do, or the states are the same.
 func (g *transitionGraph) actionsBetween(from, to string) (actions []string) {
-	arrives := g.reaching(to, func(action string) bool { return action == spec.Internal })
+	arrives := g.reaching(func(action string) bool { return action == spec.Internal }, to)
 	if arrives[from] {
 		actions = append(actions, spec.Internal)
 	}
@@ -64,10 +64,15 @@ func (g *transitionGraph) actionsInto(state string, set map[string]bool) (action
 	return actions
 }
 
-// reaching returns the set of states from which a state can be reached by actions that the filter by accepts. The set has the state itself.
-func (g *transitionGraph) reaching(state string, by func(action string) bool) map[string]bool {
-	found := map[string]bool{state: true}
-	for next := []string{state}; len(next) > 0; next = next[1:] {
+func anyAction(string) bool { return true }
+
+// reaching returns the set of states from which one of the goals can be reached by actions that the filter by accepts. The set has the goals.
+func (g *transitionGraph) reaching(by func(action string) bool, goals ...string) map[string]bool {
+	found := map[string]bool{}
+	for _, goal := range goals {
+		found[goal] = true
+	}
+	for next := slices.Clip(goals); len(next) > 0; next = next[1:] {
 		for _, e := range g.incoming[next[0]] {
 			if by(e.action) && !found[e.state] {
 				found[e.state], next = true, append(next, e.state)
@@ -81,7 +86,7 @@ func (g *transitionGraph) reaching(state string, by func(action string) bool) ma
 // known is false if the specification has no path between them, and so cannot tell.
 func (t *Table) Meanwhile(from, to string) (actions []string, known bool) {
 	g := t.whole
-	arrives := g.reaching(to, func(string) bool { return true })
+	arrives := g.reaching(anyAction, to)
 	if !g.knows(from) || !arrives[from] {
 		return nil, false
 	}

@@ -3,6 +3,7 @@ package lookup
 import (
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -23,6 +24,8 @@ type transitionGraph struct {
 	incoming map[string][]stateAction
 	// onlyTarget has the target of each action, or "" if it has several.
 	onlyTarget map[string]string
+	// before has the result of statesBefore for each action. It is computed on first use.
+	before map[string]func() map[string]bool
 }
 
 // A stateAction is a transition without its target: a state, and an action that is taken in it.
@@ -55,7 +58,51 @@ func newGraph(name, initial string, transitions []*typesv1.Transition) *transiti
 		g.actionsFrom[state] = distinct(actions)
 	}
 	g.actions = slices.Sorted(maps.Keys(g.moves))
+	g.before = make(map[string]func() map[string]bool, len(g.actions))
+	for _, action := range g.actions {
+		g.before[action] = sync.OnceValue(func() map[string]bool { return g.statesBefore(action) })
+	}
 	return g
+}
+
+// leftBy returns the states from which an action leads to another state, in no order.
+func (g *transitionGraph) leftBy(action string) (states []string) {
+	for state := range g.actionsFrom {
+		if slices.ContainsFunc(g.targets[stateAction{state, action}], func(to string) bool { return to != state }) {
+			states = append(states, state)
+		}
+	}
+	return states
+}
+
+// statesBefore returns the states of which the target of an action lies ahead: those that can reach the target, which cannot reach them. In
+// a cycle each state reaches every other, so there it takes a path on which the action itself changes the state. A cancelled plan that
+// can be resumed is not before the charge that has ended its trial.
+func (g *transitionGraph) statesBefore(action string) map[string]bool {
+	before := map[string]bool{}
+	if target := g.onlyTarget[action]; target != "" {
+		before = g.reaching(anyAction, target)
+		for state := range g.reachable(target) {
+			delete(before, state)
+		}
+	}
+	maps.Copy(before, g.reaching(anyAction, g.leftBy(action)...))
+	return before
+}
+
+// reachable returns the set of states that can be reached from a state. The set has the state itself.
+func (g *transitionGraph) reachable(state string) map[string]bool {
+	found := map[string]bool{state: true}
+	for next := []string{state}; len(next) > 0; next = next[1:] {
+		for _, action := range g.actionsFrom[next[0]] {
+			for _, target := range g.targets[stateAction{next[0], action}] {
+				if !found[target] {
+					found[target], next = true, append(next, target)
+				}
+			}
+		}
+	}
+	return found
 }
 
 // distinct sorts names in place, and returns them without duplicates.

@@ -208,15 +208,30 @@ func (t *Table) moved(states []string, part int, targets []string) (all []string
 	return all
 }
 
-// Unmoved returns the target of a forbidden step, given a step whose target is a guess: a part keeps its state if the action never changes
-// that part's state. For an unknown state or an internal step, it returns step.From.
+// ForbiddenTarget returns the state after a forbidden step that names none. The target of the given step is where its action leads from
+// other states. A part moves there only if that lies ahead, so that it may just have skipped steps. Otherwise it keeps its state.
+//
+// With unpaid --[pay]-> paid --[ship]-> shipped, an order that is shipped unpaid is shipped, and a shipped order that is paid stays shipped.
+func (t *Table) ForbiddenTarget(step model.Transition) string {
+	return t.moveParts(step, func(g *transitionGraph, state string) bool {
+		return g.moves[step.Action] && g.before[step.Action]()[state]
+	})
+}
+
+// Unmoved is ForbiddenTarget below feature.OnlyAhead: a part keeps its state only if the action never changes that part's state.
 func (t *Table) Unmoved(step model.Transition) string {
+	return t.moveParts(step, func(g *transitionGraph, _ string) bool { return g.moves[step.Action] })
+}
+
+// moveParts returns the state in which the chosen parts are at the target of a step, and the others at its source. For an unknown state or
+// an internal step, it returns step.From.
+func (t *Table) moveParts(step model.Transition, moves func(part *transitionGraph, state string) bool) string {
 	from, to := t.split(step.From), t.split(step.To)
 	if from == nil || to == nil || step.Action == spec.Internal {
 		return step.From
 	}
 	for i, g := range t.parts {
-		if !g.moves[step.Action] {
+		if !moves(g, from[i]) {
 			to[i] = from[i]
 		}
 	}

@@ -102,3 +102,31 @@ func TestMatchIsBounded(t *testing.T) {
 		t.Error("640,000 states were visited")
 	}
 }
+
+func TestForbiddenTarget(t *testing.T) {
+	const (
+		order  = "name: order\ntransitions: [[unpaid, pay, paid], [paid, ship, shipped], [shipped, deliver, delivered], [unpaid, cancel, cancelled]"
+		plan   = "name: plan\ntransitions: [[trial, charge, active], [active, charge, active], [active, cancel, cancelled]"
+		closed = "]"
+	)
+	for _, c := range []struct{ what, spec, usual, want string }{
+		{"a skipped step", order + closed, "unpaid/ship/shipped", "shipped"},
+		{"two skipped steps", order + closed, "unpaid/deliver/delivered", "delivered"},
+		{"a repeated step", order + closed, "shipped/pay/paid", "shipped"},
+		{"a final state", order + closed, "cancelled/ship/shipped", "cancelled"},
+		{"another branch", order + closed, "paid/cancel/cancelled", "paid"},
+		{"branches that join", order + ", [paid, refund, cancelled]]", "paid/cancel/cancelled", "cancelled"},
+		{"a way back to the target", order + ", [shipped, return, paid]]", "shipped/pay/paid", "shipped"},
+		{"a way back to the action", order + ", [shipped, reopen, unpaid]]", "shipped/pay/paid", "paid"},
+		{"a cancelled plan", plan + closed, "cancelled/charge/active", "cancelled"},
+		{"a plan that can be resumed", plan + ", [cancelled, resume, active]]", "cancelled/charge/active", "cancelled"},
+		{"a loop", claim, "checked/note/filed", "checked"},
+		{"an unknown state", order + closed, "lost/pay/paid", "lost"},
+		{"parts that have skipped steps", trip, "asked, free/leave/left, flown", "left, flown"},
+		{"a part that is past the action", trip, "left, kept/book/booked, kept", "left, kept"},
+	} {
+		if got := tableOf(t, c.spec).ForbiddenTarget(stepOf(c.usual)); got != c.want {
+			t.Errorf("%s: %s leads to %q, want %q", c.what, c.usual, got, c.want)
+		}
+	}
+}

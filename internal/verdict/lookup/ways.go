@@ -1,7 +1,6 @@
 package lookup
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/spexio/spex/internal/model"
@@ -37,16 +36,8 @@ func (t *Table) ActionsBetween(from, to string) []string {
 
 // Ahead returns the actions that an instance in a state may still take, sorted. known is false if the specification lacks the state.
 func (t *Table) Ahead(state string) (actions []string, known bool) {
-	g, seen, found := t.whole, map[string]bool{state: true}, map[string]bool{}
-	for next := []string{state}; len(next) > 0; next = next[1:] {
-		for _, action := range g.actionsFrom[next[0]] {
-			found[action] = true
-			for _, target := range g.targets[stateAction{next[0], action}] {
-				if !seen[target] {
-					seen[target], next = true, append(next, target)
-				}
-			}
-		}
+	for at := range t.whole.reachable(state) {
+		actions = append(actions, t.whole.actionsFrom[at]...)
 	}
-	return slices.Sorted(maps.Keys(found)), g.knows(state)
+	return distinct(actions), t.whole.knows(state)
 }

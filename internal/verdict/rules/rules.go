@@ -207,6 +207,8 @@ type Step struct {
 	// can still take the given action.
 	WholePast bool
 	Ahead     func(action string) bool
+	// Forbidden is set, together with Ahead, if the step deviates. It then opens no deadline that only another forbidden step could meet.
+	Forbidden bool
 	// Maybe lists the actions that the step may have had, if its sender named only a state.
 	Maybe []string
 	// NamesMissingKey is set from feature.Proof on. A step with Maybe that lacks the key of a rule then leaves the rule unchecked, just as
@@ -460,6 +462,9 @@ func (c *stepCheck) apply(u actionRole) *unknownReason {
 func (c *stepCheck) trigger(r *rule, key string, m earlierValues) *unknownReason {
 	if c.MissingBefore != nil && len(r.Expect) == 0 {
 		return c.requireDespiteMissing(r, key, m)
+	}
+	if c.Forbidden && len(r.Expect) > 0 && !slices.ContainsFunc(r.Expect, c.Ahead) {
+		return nil
 	}
 	m = c.withoutUnseen(r, m, false)
 	switch selected := r.selects(c.Step, m.values); {
