@@ -29,7 +29,7 @@ func (all Accounts) of(spec, reporter string) *spexv1.Account {
 // something else, such as gaps.
 func (all Accounts) Take(e *ledger.Entry) {
 	outcome, _ := e.Outcome()
-	countsNoRecords := outcome == ledger.Gap || outcome == ledger.RivalColumn || outcome == ledger.LostCommit
+	countsNoRecords := slices.Contains([]ledger.Outcome{ledger.Gap, ledger.RivalColumn, ledger.LostCommit, ledger.NoTime}, outcome)
 	if e.Reporter == "" || countsNoRecords {
 		return
 	}

@@ -209,6 +209,16 @@ var guides = map[string]guide{
 		marks: eventMarks, title: "source {source} has updates without the state before", unit: "update",
 		advice: "Set REPLICA IDENTITY FULL on the table.", more: thenMark,
 	},
+	SourceLost + " no_time": {
+		marks: eventMarks, title: "source {source} has no times for deadlines and timeouts", unit: "record",
+		advice: "Give each step of the mapping a 'time', and run 'spex ingest --read-again'.",
+		more:   "Without it, a step counts from when it is read. Mark this known if the records have no times.",
+	},
+	SourceLost + " emptied": {
+		marks: eventMarks, title: "source {source} emptied a table", unit: "time",
+		advice: "Delete the instances of the removed rows with 'spex instance delete', and then mark this fixed.",
+		more:   "Otherwise their deadlines pass, and new rows with their ids continue them.",
+	},
 	SourceLost + " " + outboxRows: {
 		marks: eventMarks, title: "rows of {source} were refused", unit: "row",
 		advice: "Correct each refused row, and set its column 'refused' to NULL to send it again.",
@@ -309,6 +319,18 @@ var guides = map[string]guide{
 		task: taskReport, group: groupSource, marks: eventMarks, unit: "step",
 		title: "ingest dropped steps that may be duplicates", clause: "{amount} dropped as perhaps repeated",
 		advice: "Set REPLICA IDENTITY FULL on their table.", more: thenMark,
+	},
+	DeletedEarly: {
+		task: taskReport, group: groupSource, marks: eventMarks, unit: "instance",
+		title: "instances were removed with an open deadline or timeout", clause: "{amount} removed before a deadline",
+		advice: "Find out why they were removed. If that is normal, list all states in which rows are deleted under 'forget_in' in the mapping.",
+		more:   "If they were pruned, raise prune_timeout above transition_timeout, or list the prunable_states. " + thenMark,
+	},
+	SameState: {
+		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",
+		title: "a repeated state may hide a step that rules need", clause: "{amount} with a repeated state",
+		advice: "Report the action of such a step: in a mapping, add a step with 'action'.",
+		more:   "If these records are no steps, leave them out with 'when', or map 'event_id' for duplicates. " + thenMark,
 	},
 	DataDiffers: {
 		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",

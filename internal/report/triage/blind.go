@@ -44,6 +44,8 @@ const (
 	NeverBegun     = "never_begun"
 	Refused        = "refused"
 	Unaccounted    = "unaccounted"
+	DeletedEarly   = "deleted_early"
+	SameState      = "same_state"
 	TooLate        = "too_late"
 	DataDiffers    = "data_differs"
 	Dropped        = "dropped"

@@ -34,6 +34,8 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 	switch name := outcome.String(); {
 	case outcome == ledger.Adopted:
 		b.Kind = adoptedInstances
+	case outcome == ledger.AdoptedUnasked:
+		b.Kind = adoptedUnasked
 	case outcome == ledger.RestoredGone:
 		b.Kind = restoredGone
 	case !outcome.IsUnchecked(), outcome == ledger.Held, outcome == ledger.LostStep: // the list counts the last two elsewhere
@@ -114,6 +116,8 @@ var droppedTexts = map[string]string{
 	NeverBegun:    "Spex has skipped %s of unknown instances, since nothing tells the state to adopt them in.",
 	BeginningLost: "Spex has not checked %s of unknown instances, whose beginnings were refused or dropped, or may have been lost in a restore.",
 	CauseLost:     "Spex has waited in vain for %s that other steps named as causes.",
+	DeletedEarly:  "Spex has not checked %s that a deadline or timeout awaited when the instance was removed.",
+	SameState:     "Spex has not checked %s that named only the state which the instance already had.",
 	Unaccounted:   "Spex cannot say what became of %s.",
 }
 
@@ -126,6 +130,8 @@ var sourceLosses = map[string]string{
 	ledger.Edited.String():         "seen %s to rows that were counted before",
 	ledger.UnknownValue.String():   "read %s with a value that no step of its mapping knows",
 	ledger.RivalColumn.String():    "read %s with a guessed column",
+	ledger.NoTime.String():         "read %s without the time that deadlines and timeouts need",
+	ledger.Emptied.String():        "emptied a table %s",
 	ledger.NoEarlierState.String(): "read %s of unknown instances without the state before",
 }
 
@@ -247,6 +253,8 @@ func describeOutcome(b *spexv1.BlindSpot) {
 		b.Where = "lost_commit"
 		b.Text = fmt.Sprintf("The database of %q has lost commits of %s, last noticed at %s: 'spex outbox lost' lists them.",
 			cmp.Or(b.Source, b.Reporter), wording.Count(b.Count, "instance"), b.LastTime.AsTime().Format("2006-01-02 15:04:05Z"))
+	case DeletedEarly, SameState:
+		b.Text = fmt.Sprintf(droppedTexts[b.Kind], wording.Count(b.Count, "step")) + " " + b.Text
 	case ShardLost:
 		b.Text = "Steps and their findings were lost with a shard. " + b.Text
 	case Refused:

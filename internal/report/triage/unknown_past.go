@@ -20,8 +20,12 @@ import (
 // deviations that the steps before an adoption could explain, since a correct refund of an unseen payment looks like a wrong one. A mark
 // hides nothing else: a fault among the steps that Spex has seen is a deviation, and a missing field belongs to the blind spot of its rule.
 
-// adoptedInstances is the kind of an internal part that counts the instances which a shard has adopted, in the form of OutcomePart.
-const adoptedInstances = "adopted"
+// The kinds of internal parts, in the form of OutcomePart, that count the instances which a shard has adopted: all of them, and those that
+// nobody has asked it to adopt.
+const (
+	adoptedInstances = "adopted"
+	adoptedUnasked   = "adopted_unasked"
+)
 
 // unknownPast is what the parts of the kind Adoption or Unseen say about one specification.
 type unknownPast struct {
@@ -99,7 +103,31 @@ func (f ListInput) unknownPastSpots(
 		b.Text = fmt.Sprintf(text, wording.Count(b.Count, "instance"), open)
 		list = append(list, b)
 	}
+	b := f.unaskedAdoption(spec)
+	isListed := slices.ContainsFunc(list, func(b *spexv1.BlindSpot) bool { return b.Kind == Adoption })
+	if b.Count > 0 && !isListed && nanos(b.LastTime) >= nanos(req.GetSince()) {
+		list = append(list, b)
+	}
 	return list
+}
+
+// unaskedAdoption returns the blind spot of the kind Adoption for the instances that a mapping has adopted only because that is the default.
+// They need no rule to be listed: an order that first appears as shipped may have skipped its payment.
+func (f ListInput) unaskedAdoption(spec string) *spexv1.BlindSpot {
+	b := &spexv1.BlindSpot{Kind: Adoption, Spec: spec}
+	var counted, withdrawn uint64
+	for _, part := range f.partsOf(adoptedUnasked, spec) {
+		if part.Total > 0 {
+			addFirstTime(b, part, counted == 0)
+		}
+		counted, withdrawn = counted+part.Total, withdrawn+part.Count
+		b.Occurrences = newestCases(b.Occurrences, part.Occurrences)
+		b.LastTime = Timestamp(max(nanos(b.LastTime), nanos(part.Example.GetTime())))
+	}
+	b.Count = counted - min(counted, withdrawn)
+	b.Text = fmt.Sprintf("Spex has first seen %s after the initial state, and has not checked the steps that led there. "+
+		"If older instances are expected, write 'unknown: adopt' in the mapping.", wording.Count(b.Count, "instance"))
+	return b
 }
 
 // comesOfAdoption reports whether the adoption stands for a blind spot: it is a possible deviation from a rule that only the steps before an
@@ -157,7 +185,11 @@ func (f ListInput) judgeUnknownPast(d *spexv1.DeviationInfo, b *spexv1.BlindSpot
 		if lastByState <= s.decision(b.Id).GetTime() { // the mark only has the time of the last finding, which may be earlier
 			lastByState = 0
 		}
-		d.Count, d.LastStoredTime = 0, Timestamp(max(min(lastByState, nanos(b.LastTime)), nanos(b.FirstTime)))
+		first := nanos(b.FirstTime)
+		if f.unaskedAdoption(b.Spec).Count > 0 { // the blind spot may have been listed and marked before a rule was left open
+			first = 0
+		}
+		d.Count, d.LastStoredTime = 0, Timestamp(max(min(lastByState, nanos(b.LastTime)), first))
 	}
 	if s.decision(b.Id).GetState() == "" {
 		if known := f.knownMarkOfAllRules(b, now); known != nil {

@@ -52,6 +52,13 @@ func (l Ledger) CountDetailed(k Key, at int64, detail string) {
 	l.store(e)
 }
 
+// Describe replaces the Detail of the entry of an outcome, which says what has happened last.
+func (l Ledger) Describe(k Key, detail string) {
+	e := l.edit(k)
+	e.Detail = detail
+	l.store(e)
+}
+
 // Withdraw takes back n of the records or instances that the entry of an unchecked outcome has counted, as when records are read again.
 func (l Ledger) Withdraw(k Key, n uint64) {
 	if n > 0 {

@@ -47,6 +47,10 @@ const (
 	CauseLost
 	// LostCommit counts for a source how often an instance has lost steps in a failover or a restore. It is in no reporter's totals.
 	LostCommit
+	// DeletedEarly is for the deletion or pruning of an instance that has an open deadline or timeout.
+	DeletedEarly
+	// SameState is for a record that names only the state that its instance has, and may stand for a step that rules check or count.
+	SameState
 )
 
 // A source counts these unchecked outcomes by itself, and sends the counts as spexv1.RecordCount.
@@ -63,6 +67,10 @@ const (
 	// RivalColumn counts the instances of a log whose result would change if Spex had guessed another column. It is in no reporter's
 	// totals.
 	RivalColumn
+	// NoTime counts the records that have no time, although deadlines or timeouts need one. It is in no reporter's totals.
+	NoTime
+	// Emptied is for a record which says that a table was emptied, if ingest cannot end the instances of its rows.
+	Emptied
 )
 
 // These outcomes are not unchecked: Judged, and the outcomes of what is ignored on purpose.
@@ -87,6 +95,9 @@ const (
 	// RestoredGone counts the instances that may lack steps because of a restore, and no longer exist, from feature.RestoredGone on. It is
 	// dated by the restore. It is in no reporter's totals.
 	RestoredGone
+	// AdoptedUnasked counts those of Adopted that a mapping has adopted after their initial state, and only because that is the default.
+	// It is in no reporter's totals.
+	AdoptedUnasked
 )
 
 // firstRefusal is the outcome of a refusal without a reason. Refusals with a reason add the number of their typesv1.Reason.
@@ -99,6 +110,7 @@ var outcomeNames = map[Outcome]string{
 	Judged: "judged", Repeated: "repeated", Unchanged: "unchanged", SkipUnknown: "skip_unknown", Deleted: "deleted", AlreadyBegun: "already_begun",
 	Unmatched: "unmatched", Dropped: "dropped", RivalColumn: "rival_column", ShardLost: "shard_lost", LacksStep: "lacks_step", BeginningLost: "beginning_lost",
 	CauseLost: "cause_lost", LostCommit: "lost_commit", Adopted: "adopted", RestoredGone: "restored_gone",
+	DeletedEarly: "deleted_early", SameState: "same_state", NoTime: "no_time", Emptied: "emptied", AdoptedUnasked: "adopted_unasked",
 }
 
 // Refused returns the outcome of a request that was refused for a reason.
@@ -120,7 +132,7 @@ func (o Outcome) String() string {
 
 // OfRecords returns the outcome for the reason that a source sends with a count of records. An unknown reason is Unaccounted.
 func OfRecords(reason string) Outcome {
-	for _, o := range []Outcome{Unmatched, BadRecord, RefusedRecord, Incomplete, Edited, UnknownValue, RivalColumn} {
+	for _, o := range []Outcome{Unmatched, BadRecord, RefusedRecord, Incomplete, Edited, UnknownValue, RivalColumn, NoTime, Emptied} {
 		if o.String() == reason {
 			return o
 		}

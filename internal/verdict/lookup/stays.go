@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -39,6 +40,15 @@ func (t *Table) Staying(state string) []string {
 		return nil
 	}
 	return slices.DeleteFunc(t.Actions(state), func(action string) bool { return !t.specMap.Stays(state, action) })
+}
+
+// Loops returns the actions that a record may stand for which only repeats a state, sorted. Those of stays need a record with data: a
+// program or a child row usually reports them by name.
+func (t *Table) Loops(state string, hasData bool) []string {
+	return slices.DeleteFunc(t.Actions(state), func(action string) bool {
+		loop := model.Transition{From: state, Action: action, To: state}
+		return action == spec.Internal || !slices.Contains(t.Targets(state, action), state) || !hasData && t.MakesNoProgress(loop)
+	})
 }
 
 // noneProgresses reports whether MakesNoProgress holds for a loop in the state with each of the actions.

@@ -53,7 +53,7 @@ var reasonTexts = map[string]struct{ why, cure string }{
 	Gap:       {"may have happened in a gap of its source", sendRows},
 	Missed:    {"was left out between two records", "report each change of state"},
 	NoKey:     {"had no key", "send the fields of 'per' and 'for_every' with each step that the rule counts"},
-	NoAction:  {"named only its state, to which several actions lead", "send the action of each step"},
+	NoAction:  {"named only its state, which does not tell its action", "send the action of each step"},
 	Repeated:  {"was dropped as a possible duplicate", sendRows},
 	Mock:      {"may have happened before the instance was mocked", "begin the instance, and send its steps"},
 	Migration: {"was not in the history when the instance was migrated", sendRows},

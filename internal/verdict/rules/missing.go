@@ -29,6 +29,9 @@ func (s *Set) Lowers(action string, data Data) bool {
 // Counts reports whether a step with the given action may change what a rule reads of earlier steps: a total, a previous value or a key.
 func (s *Set) Counts(action string) bool { return s.rulesCounting(action) != 0 || s.Follows() }
 
+// Mentions reports whether some rule applies to an action, expects it or counts it.
+func (s *Set) Mentions(action string) bool { return len(s.byAction[action]) > 0 }
+
 // Expects returns the actions that meet the deadline of the named rule. It returns nil if there is no such rule, or it has no deadline.
 func (s *Set) Expects(rule string) []string {
 	if i := s.Index(rule); i >= 0 {
