@@ -348,6 +348,7 @@ var guides = map[string]guide{
 	possible.TwoReporters: {task: taskReport},
 	possible.Clocks:       {task: taskReport},
 	possible.SourceClock:  {task: taskReport},
+	possible.NoLogPlace:   {task: taskReport},
 	possible.SearchLimit:  {task: taskReport},
 	missingstep.NoKey:     {task: taskReport},
 	missingstep.NoAction:  {task: taskReport},

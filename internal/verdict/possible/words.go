@@ -25,7 +25,7 @@ var orderWords = map[string]struct{ why, remedy string }{
 	},
 	TwoReporters: {
 		"The steps would be correct in another order, and they came by different ways, so Spex cannot tell which came first.",
-		"Report both steps in the same way, such as through one outbox.",
+		"Let both steps come from one outbox or one database, or let one step name the other as its cause.",
 	},
 	Clocks: {
 		"The steps would be correct in another order, and a wrong clock could explain their times.",
@@ -34,6 +34,12 @@ var orderWords = map[string]struct{ why, remedy string }{
 	SourceClock: {
 		"The steps are correct in the order in which they arrived, and the times of their source may be wrong by up to its clock_skew.",
 		"Set clock_skew in the mapping to how far its times can really be wrong; the default is 5 minutes.",
+	},
+	NoLogPlace: {
+		"The steps would be correct in another order, and Debezium's records do not place both in one log of their database.",
+		"For flattened rows, add name, db, source.ts_ms and these to add.fields: gtid, file, pos and server_id for MySQL and MariaDB, " +
+			"source.ts_us and lsn for PostgreSQL, commit_lsn for SQL Server, ord for MongoDB; " +
+			"after a failover, or with another connector, compare the instance with your own records.",
 	},
 	SearchLimit: {
 		"The steps may be correct in another order, but there were too many orders to try.",

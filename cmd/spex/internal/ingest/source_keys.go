@@ -36,12 +36,13 @@ headers. Its timestamp is the event time, unless the envelope or the mapping giv
 With cloudevents, e is the event, as in e.subject, e.type and e.data.
 
 With flattened, e is the row with its added fields, such as e.__op. Keep the prefix __, and
-put op, snapshot, source.ts_ms and table into the connector's add.fields. Add these fields
-too, so that a repeated change counts once:
+put op, snapshot, name, db, source.ts_ms and table into the connector's add.fields. Add these
+fields too, so that changes have the order of their log, and a repeated one counts once:
 
-  PostgreSQL       lsn
-  MySQL, MariaDB   gtid, file, pos, row
-  SQL Server       change_lsn, event_serial_no
+  PostgreSQL       lsn, source.ts_us
+  MySQL, MariaDB   gtid, file, pos, row, server_id, transaction.id
+  SQL Server       commit_lsn, change_lsn, event_serial_no
+  MongoDB          ord, and collection instead of table
 
 Changes from other databases need an event_id in the mapping. Those from MongoDB need it only
 in transactions, or with flattened.`
