@@ -135,7 +135,7 @@ func (x FaultExcuser) targetsOfStep(st *Step) func(state string) []string {
 // namesTarget reports whether the state after the step st comes from its sender, and does not only follow from its action.
 func (x FaultExcuser) namesTarget(st *Step) bool {
 	named := st.Kind != StepReported || st.HasFlag(NamedState)
-	if !named && st.EventTime == 0 { // without an event time, the history does not keep whether the request named its target
+	if !named && st.EventTime == 0 && !st.IsDatedByArrival() { // without a time, the history does not keep whether the request named its target
 		derived, _ := x.Judge.TargetFrom(x.Version, x.Key, st.T.From, st.T.Action)
 		named = derived != st.T.To
 	}

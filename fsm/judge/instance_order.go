@@ -41,6 +41,14 @@ type StepReorderingState struct {
 // Latest returns the sequence number of the step that happened last, which has led to the state of the instance.
 func (in *Instance) Latest() uint64 { return in.Seq - in.Behind }
 
+// LatestTime returns the time by which the latest step is ranked, or 0 if the history has no step.
+func (in *Instance) LatestTime() int64 {
+	if !in.History.Has(in.Latest()) {
+		return 0
+	}
+	return in.History.At(in.Latest()).TimelineStep(0, 0).Time
+}
+
 // Record returns what the instance keeps about the order of its steps as the message in which that is stored, or nil if o is the zero
 // value.
 func (o *StepReorderingState) Record() *statev1.OrderRecord {

@@ -76,7 +76,7 @@ func (j *Judge) judgedStepAt(version *SpecVersionState, key machine.Key, in *Ins
 // version keeps steps in the order of arrival, but treats a late step as having been missing at its event time, and a missing step can
 // excuse the faults after it.
 func (j *Judge) mayBeExcused(version *SpecVersionState, in *Instance, st *Step) bool {
-	live := st.EventTime != 0 && !in.Rules.GetEventClock()
+	live := (st.EventTime != 0 || st.IsDatedByArrival()) && !in.Rules.GetEventClock()
 	return live && j.Entry.Level >= feature.MissingSteps && j.UsesOrderEvidence(version) && !j.LooksUp(version)
 }
 

@@ -121,7 +121,7 @@ func (j *Judge) CloseStepCriteria(version *SpecVersionState, in *Instance) close
 	level := j.Entry.Level
 	exact := level >= feature.ExactTimes && version.Definition.GetExactTimes()
 	c := closeStepCriteria{exact: exact, exactSince: in.ExactSince, sourcesApart: level >= feature.SourcesApart}
-	c.threads = level >= feature.Threads
+	c.threads, c.doubtsFuture = level >= feature.Threads, level >= feature.FutureTimes
 	if level >= feature.OutboxesWait {
 		c.skew = version.TimeSettings.Tolerance
 	}

@@ -80,7 +80,8 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	}
 
 	// Count and report an event time that cannot be true, violations by the instance's run, and the verdict on the transition.
-	if impossible || wait.impossible || req.Extra.GetMisdated() {
+	isMisdated := req.Extra.GetMisdated() || j.replacesTime(version, in, &r.Step)
+	if impossible || wait.impossible || isMisdated {
 		j.countImpossibleTime(rec.Key, in, seq)
 	}
 	check.followRun(seq, r.needsRun)

@@ -102,7 +102,7 @@ func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (
 }
 
 // correctImpossibleTimes keeps in the revised instance that a step has an impossible time, unless the step was only dated before the
-// beginning, and the revision has moved that back. Then it withdraws the count.
+// beginning, and the revision has moved that back. Then it withdraws the count. It counts a new step that is dated in the future.
 func (rd *revisionDiff) correctImpossibleTimes() {
 	isMisdated := func(in *Instance, seq uint64) bool {
 		return in.History.Has(seq) && in.History.At(seq).Extra.GetMisdated()
@@ -121,6 +121,11 @@ func (rd *revisionDiff) correctImpossibleTimes() {
 		}
 	}
 	rd.after.setImpossibleTime(last)
+	for _, seq := range rd.best.impossible {
+		if seq > rd.before.Seq && rd.judge.replacesTime(rd.version, rd.after, rd.after.History.At(seq)) {
+			rd.judge.countImpossibleTime(rd.key, rd.after, seq)
+		}
+	}
 }
 
 // hasSameVerdict reports whether the step seq was in the history before the revision, and still counts for the same transition or

@@ -158,6 +158,9 @@ func (sv *SpecVersionState) SameEventStepOf(in *Instance, next *Step) (sameEvent
 		}
 		apart := max(st.Happened()-at, at-st.Happened())
 		apart = minTimeApart(apart, st, next)
+		if st.IsDatedByArrival() && st.Happened() > at && st.T.From != st.T.To { // the call may have come long after its commit
+			apart = min(apart, sv.TimeSettings.Tolerance)
+		}
 		if st.HasFlag(ReportedTwice) || st.isImplied() || st.HasFlag(FromSource) == next.HasFlag(FromSource) || apart < 0 || apart > nearest {
 			continue
 		}

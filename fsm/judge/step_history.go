@@ -272,9 +272,9 @@ func (st *Step) hasProperty(f digestStepProperty) bool {
 	}
 }
 
-// latestTime returns the latest of a step's event time, its commit time and the time in its database row, or 0 if it has none.
+// latestTime returns the latest of a step's event time, the time at which it happened and the time in its database row, or 0 if it has none.
 func (st *Step) latestTime() int64 {
-	return max(st.EventTime, st.Extra.GetCommitTime(), st.Extra.GetRowTime())
+	return max(st.EventTime, st.Happened(), st.Extra.GetRowTime())
 }
 
 // firstUndigested returns the sequence number of the first step that the summary of the older steps (Digest) may not cover. That step lies

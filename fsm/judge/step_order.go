@@ -18,7 +18,7 @@ import (
 )
 
 // OrderEvidence is what a stored step keeps of its request, besides its times, so that the step can be ranked among the others and be
-// judged again. It is empty below feature.Order, and for most steps without an event time.
+// judged again. It is empty below feature.Order, and for a step that has no time at all.
 //
 // A step keeps enough for a replay to derive it anew in another state. If a program reports "pay, at 10:01" in order, the step has the
 // flags Movable and NewestSoFar and nothing else. It lacks NamedState, so a replay looks up the state after pay again. A change of a
@@ -71,10 +71,13 @@ const (
 	// takes the beginning, that record becomes a step. All bits are in use, so this is the bit of the choice timeline.First, which means
 	// nothing for a beginning: no search moves that step.
 	standsForRecord = choiceBit * OrderEvidenceFlags(timeline.First)
+	// DatedByArrival is set if the arrival of the step counts as its time (see IsDatedByArrival). It is the bit of the choice
+	// timeline.Last, which means something only for the change of a database.
+	DatedByArrival = choiceBit * OrderEvidenceFlags(timeline.Last)
 )
 
 // EvidenceOf gathers the order evidence of the command c, whose request req is applied at the time now. The evidence is empty if the
-// command has no event time, no commit time, and no position among the source's records of its own instance, such as a row version.
+// request has no time of any kind, and no position among the source's records of its own instance, such as a row version.
 func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) {
 	o := c.GetObservation()
 	position, sourceInfo := o.GetPosition(), o.GetReading()
@@ -83,9 +86,10 @@ func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) 
 	if sourceInfo.GetDatabase() != 0 {
 		commit = cmp.Or(sourceInfo.GetCommitTime(), req.EventTime)
 	}
-	if req.EventTime == 0 && commit == 0 && !hasLocalPosition {
+	if cmp.Or(req.EventTime, req.DatedAt, commit) == 0 && !hasLocalPosition {
 		return e
 	}
+	e.SetFlag(DatedByArrival, req.DatedAt != 0)
 	e.SetFlag(Movable, MayMove(c))
 	e.SetFlag(NamedState, c.GetToState() != "")
 	e.SetFlag(namedOldState, o.GetFromState() != "")
@@ -98,8 +102,9 @@ func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) 
 	if commit != 0 {
 		e.Database = shortChecksum(sourceInfo.GetDatabase())
 	}
-	ownCommit := commit != 0 && commit != req.EventTime
-	usual := !ownCommit && !hasLocalPosition && len(req.Causes)+len(req.MissingCauses) == 0 && req.Arrived == now
+	happened := cmp.Or(commit, req.DatedAt)
+	unusualTime := happened != 0 && happened != req.EventTime && (commit != 0 || happened != req.Arrived)
+	usual := !unusualTime && !hasLocalPosition && len(req.Causes)+len(req.MissingCauses) == 0 && req.Arrived == now
 	ownTime := commit == 0 && sourceInfo.GetOutbox() != 0
 	namesStream := sourceInfo.GetSeveralStreams() && position.GetGlobal()
 	tellsMore := ownTime || namesStream || c.GetDoubtMillis() != 0 || c.Version != nil || sourceInfo.GetDeletion()
@@ -114,8 +119,8 @@ func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) 
 	if ownTime {
 		e.Extra.Outbox = sourceInfo.GetOutbox()
 	}
-	if ownCommit {
-		e.Extra.CommitTime = commit
+	if unusualTime {
+		e.Extra.CommitTime = happened
 	}
 	if hasLocalPosition {
 		e.Extra.Major, e.Extra.Minor = position.GetMajor(), position.GetMinor()
@@ -162,7 +167,7 @@ func (e OrderEvidence) ForPlannedStep(st StepFromObservation, own bool) OrderEvi
 	case !own && begins:
 		e.Flags &^= NamedState | namedOldState
 	case !own:
-		e = OrderEvidence{Flags: e.Flags & (Movable | FromSource | MixedReporters)}
+		e = OrderEvidence{Flags: e.Flags & (Movable | FromSource | MixedReporters | DatedByArrival)}
 	case st.Kind == StepInferred || st.Kind == StepAdopted:
 		e.SetFlag(NamedState, e.Flags != 0)
 	}
@@ -219,9 +224,17 @@ func (e *OrderEvidence) outbox() uint16 {
 	return e.Database
 }
 
-// Happened returns the best known time at which a step happened: that of its database commit, or else its event time. It is 0 if the step
-// has neither.
-func (st *Step) Happened() int64 { return cmp.Or(st.Extra.GetCommitTime(), st.EventTime) }
+// Happened returns the best known time at which a step happened: that of its database commit, or else its event time, or else that of its
+// arrival if that counts (IsDatedByArrival). Otherwise it is 0.
+func (st *Step) Happened() int64 {
+	switch {
+	case st.Extra.GetCommitTime() != 0:
+		return st.Extra.CommitTime
+	case st.EventTime == 0 && st.HasFlag(DatedByArrival):
+		return st.arrived()
+	}
+	return st.EventTime
+}
 
 // arrived returns when the request of the step reached Spex. That is before Step.Time if the step was held.
 func (st *Step) arrived() int64 { return st.Time - st.Extra.GetHeldNanos() }
@@ -279,9 +292,9 @@ func (st *Step) sameTransaction(o *Step) bool {
 // waitedFor reports whether the step names the request id as a cause, and was stored without it after waiting in vain.
 func (st *Step) waitedFor(id string) bool { return slices.Contains(st.Extra.GetMissingCauses(), id) }
 
-// Untimed reports whether the step was reported with an action, but with nothing that tells when it happened. Such a step keeps the rank of
-// its arrival. If a source reports on the same instance, the time of that arrival is all that relates the step to the source's records. It
-// is used to find a record of the same event, and to tell which records cannot be ranked against the step.
+// Untimed reports whether the step was reported with an action, but nothing tells when it happened, not even its arrival. From
+// feature.ArrivalTimes on, few steps are. Such a step keeps its rank. If a source reports on the same instance, the time of the step's
+// arrival is used to find a record of the same event, and to tell which records cannot be ranked against the step.
 func (st *Step) Untimed() bool {
 	return st.Happened() == 0 && st.Flags&^(ReportedTwice|MixedReporters) == 0 && st.Kind == StepReported
 }
@@ -344,10 +357,13 @@ type closeStepCriteria struct {
 	// skew is how far the clock of an outbox's database may differ from other clocks, in nanoseconds. Within that time, a step from the
 	// outbox and one from elsewhere have no proved order. It is 0 below feature.OutboxesWait.
 	skew int64
+	// doubtsFuture says that a step which is dated in the future may have happened at any time before it arrived. It is set from
+	// feature.FutureTimes on.
+	doubtsFuture bool
 }
 
 // IsCloseTo reports whether the times of two steps fail to prove their order. Either they are nearly the same and the steps may have raced,
-// or one is the row of an outbox, the other is from elsewhere, and they lie within the tolerance.
+// or a clock may be wrong (mayBeSkewed).
 func (st *Step) IsCloseTo(o *Step, c closeStepCriteria) bool {
 	return st.timesProveNoOrder(o, c) && !st.takenInTurn(o, c) || st.mayBeSkewed(o, c)
 }
@@ -368,7 +384,8 @@ func (st *Step) timesProveNoOrder(o *Step, c closeStepCriteria) bool {
 		later = o
 	}
 	endsTransaction := later.Database != 0 // the earlier step may be a part of the transaction that the later one commits
-	exact := c.exact && min(st.Time, o.Time) > c.exactSince
+	hasArrival := st.IsDatedByArrival() || o.IsDatedByArrival()
+	exact := c.exact && min(st.Time, o.Time) > c.exactSince && !hasArrival
 	return !exact || endsTransaction || timeline.Tied(st.Happened(), o.Happened())
 }
 
@@ -382,9 +399,12 @@ func (st *Step) hasNearTime(o *Step, c closeStepCriteria) bool {
 	return c.sourcesApart && dated && timeline.Close(st.EventTime, o.EventTime)
 }
 
-// mayBeSkewed reports whether one step is the row of an outbox, the other is from elsewhere, and their times lie within the tolerance. A
-// relay polls, so the order of their arrival cannot confirm their times.
+// mayBeSkewed reports whether a clock leaves the order of two steps open, whatever the order of their arrival. Either one is dated in the
+// future. Or one is the row of an outbox, whose relay polls, the other is from elsewhere, and their times lie within the tolerance.
 func (st *Step) mayBeSkewed(o *Step, c closeStepCriteria) bool {
+	if c.doubtsFuture && (st.mayPrecedeByReplacedTime(o) || o.mayPrecedeByReplacedTime(st)) {
+		return true
+	}
 	if st.outbox() == o.outbox() || c.skew == 0 {
 		return false
 	}

@@ -47,6 +47,8 @@ type StepRequest struct {
 	// event clock: the sender says that no further step happened until then, so earlier deadlines pass. It is 0 if the sender says nothing
 	// of that.
 	Arrived, QuietUntil int64
+	// DatedAt is the time by which a step without an event time is ranked, usually Arrived. It is 0 for other steps.
+	DatedAt int64
 	// Sourced is set for a step with a position in a source. FromLog is set for a step that is sent as spex replay sends those of an event
 	// log, such as with an expected sequence number.
 	Sourced, FromLog bool
@@ -63,10 +65,9 @@ type StepRequest struct {
 	SourceInfo *typesv1.Reading
 }
 
-// Precedes reports whether the requested step happened before the stored step st, by their commit or event times. It is false if either has
-// no time.
+// Precedes reports whether the requested step happened before the stored step st, by their times. It is false if either has none.
 func (req *StepRequest) Precedes(st *Step) bool {
-	next := Step{StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence}
+	next := Step{Time: req.Arrived + req.Extra.GetHeldNanos(), StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence}
 	return next.Happened() != 0 && next.Happened() < st.Happened()
 }
 

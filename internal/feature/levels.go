@@ -308,6 +308,10 @@ const (
 	RestoredGone = 14
 	// SelfEndingRollout: a rollout version may have finish_after, and the catalog's leader then ends the rollout.
 	SelfEndingRollout = 14
+	// ArrivalTimes: each step that a program sends without an event time is ranked by the time of its arrival, and by its row version.
+	ArrivalTimes = 14
+	// FutureTimes: a step that is dated in the future is listed, and may have happened before any step that arrived earlier.
+	FutureTimes = 14
 	// Threads: close times prove an order only if the steps name one thread. Before, it was enough that nothing told their senders apart.
 	Threads = 14
 	// LoggedActions: a record of a log or topic is merged with the step of a service that has the same action, as a change of a table is.

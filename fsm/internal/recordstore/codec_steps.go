@@ -48,13 +48,27 @@ const (
 	evidenceFlagBits = iota
 )
 
-// The two forms in which the transition of a step is packed. The first byte of the transition says which it has.
+// The two forms in which the transition of a step is packed. The lowest bit of the transition's first byte says which it has.
 const (
 	// transitionSpelled begins a packed transition that has all three names: the old state, the action and the new state.
 	transitionSpelled = iota
 	// transitionContinues begins a packed transition that leaves out the old state, since that is the new state of the step before.
 	transitionContinues
 )
+
+// plainEvidence has the flags that most steps without an event time have besides judge.DatedByArrival. If that is all their evidence, these
+// flags lie in the spare bits of the transition's first byte, and the evidence takes no space. Only steps from feature.ArrivalTimes on have
+// this form, and earlier releases refuse a store of that level.
+const plainEvidence = judge.Movable | judge.NewestSoFar | judge.NamedState
+
+// plainEvidenceOf returns the flags of a step that fit into the first byte of its transition, or 0 if its evidence must be packed whole.
+func plainEvidenceOf(st *judge.Step) judge.OrderEvidenceFlags {
+	flags := st.Flags & plainEvidence
+	if st.RankOffset != 0 || (st.OrderEvidence != judge.OrderEvidence{Flags: flags | judge.DatedByArrival}) {
+		return 0
+	}
+	return flags
+}
 
 // A packed step may have an origin, the earlier step that explains why it is forbidden. The origin begins with a varint, whose lowest bit
 // (originDeviates) says whether that step deviates itself. Its sequence number lies above that bit.
@@ -90,13 +104,14 @@ func (c *RecordCodec) unpackHistory(d *RecordDecoder, h *judge.StepHistory, begi
 // preceding step or, for the first step, has only the time to count from.
 func packStep(b []byte, h *judge.StepHistory, seq uint64, before *judge.Step) []byte {
 	st := h.At(seq)
-	hasEvidence := st.OrderEvidence != judge.OrderEvidence{} || st.RankOffset != 0
+	plain := plainEvidenceOf(st)
+	hasEvidence := plain == 0 && (st.OrderEvidence != judge.OrderEvidence{} || st.RankOffset != 0)
 	verdict, kind := uint64(uint32(st.Verdict)), uint64(st.Kind)|judge.FlagIf(hasEvidence, kindWithEvidence)|judge.FlagIf(st.Stamp != "", kindWithStamp)
 	b = binary.AppendUvarint(b, (verdict&1|kind<<1|verdict>>1<<9)<<stepFlagBits|
 		judge.FlagIf(st.EventTime != 0, stepEventTime)|judge.FlagIf(st.Judgement != nil, stepJudged)|
 		judge.FlagIf(st.Origin != nil, stepOrigin)|judge.FlagIf(st.TimedOut, stepTimedOut)|
 		judge.FlagIf(st.Data != "", stepData)|judge.FlagIf(st.Findings != nil, stepFindings))
-	b = packTransition(b, st.T, before.T)
+	b = packTransition(b, st.T, before.T, plain)
 	if hasEvidence {
 		b = packEvidence(b, st, before)
 	}
@@ -119,7 +134,7 @@ func packStep(b []byte, h *judge.StepHistory, seq uint64, before *judge.Step) []
 	if o := st.Origin; o != nil {
 		b = binary.AppendUvarint(b, o.GetSeq()<<originFlagBits|judge.FlagIf(o.GetDeviates(), originDeviates))
 		if o.GetSeq() < h.First || o.GetSeq() >= seq { // else the history has the origin step, and so its transition
-			b = packTransition(b, new(machine.TransitionOf(o.GetTransition())), nil)
+			b = packTransition(b, new(machine.TransitionOf(o.GetTransition())), nil, 0)
 		}
 	}
 	return b
@@ -135,7 +150,11 @@ func (c *RecordCodec) unpackStep(d *RecordDecoder, h *judge.StepHistory, before 
 		Kind:     judge.StepKind(above>>1) &^ (kindWithEvidence | kindWithStamp),
 		TimedOut: flags&stepTimedOut != 0,
 	}
-	st.T = c.unpackTransition(d, before.T)
+	form := d.uvarint()
+	st.T = c.unpackTransition(d, form, before.T)
+	if plain := judge.OrderEvidenceFlags(form >> 1); plain != 0 {
+		st.Flags = plain | judge.DatedByArrival
+	}
 	if above>>1&kindWithEvidence != 0 {
 		unpackEvidence(d, &st, before)
 	}
@@ -159,7 +178,7 @@ func (c *RecordCodec) unpackStep(d *RecordDecoder, h *judge.StepHistory, before 
 		v := d.uvarint()
 		st.Origin = &typesv1.Origin{Seq: v >> originFlagBits, Deviates: v&originDeviates != 0}
 		if seq := st.Origin.Seq; !h.Has(seq) {
-			st.Origin.Transition = machine.TransitionProto(*c.unpackTransition(d, nil))
+			st.Origin.Transition = machine.TransitionProto(*c.unpackTransition(d, d.uvarint(), nil))
 		} else {
 			st.Origin.Transition = machine.TransitionProto(*h.At(seq).T)
 		}
@@ -201,17 +220,18 @@ func unpackEvidence(d *RecordDecoder, st, before *judge.Step) {
 	}
 }
 
-func packTransition(b []byte, t, before *model.Transition) []byte {
+func packTransition(b []byte, t, before *model.Transition, plain judge.OrderEvidenceFlags) []byte {
 	if before != nil && before.To == t.From {
-		b = append(b, transitionContinues)
+		b = append(b, byte(plain)<<1|transitionContinues)
 	} else {
-		b = packText(append(b, transitionSpelled), t.From)
+		b = packText(append(b, byte(plain)<<1|transitionSpelled), t.From)
 	}
 	return packText(packText(b, t.Action), t.To)
 }
 
-func (c *RecordCodec) unpackTransition(d *RecordDecoder, before *model.Transition) *model.Transition {
-	if d.uvarint() == transitionContinues {
+// unpackTransition reads the names of a transition. form is its first byte, which the caller has read.
+func (c *RecordCodec) unpackTransition(d *RecordDecoder, form uint64, before *model.Transition) *model.Transition {
+	if form&transitionContinues != 0 {
 		wellFormed(before != nil)
 		return c.Names.transition(model.Transition{From: before.To, Action: d.text(), To: d.text()})
 	}
