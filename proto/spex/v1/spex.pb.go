@@ -2003,19 +2003,29 @@ func (x *DroppedSteps) GetSteps() []*MissingStep {
 // MissingStep is a step that has happened, and is in no history. A finding that it could explain is unchecked.
 type MissingStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only in requests: the instance, and the request id that the step had.
+	// Only in requests: the instance, and the request id that the step had. Without an instance, the step may be that of any.
 	Id        string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	RequestId string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Empty if it is unknown, and "__initialisation__" for a beginning.
 	Action    string                 `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
-	// Only in responses: "refused", "dropped", "too_early", "too_late", "lost", "cause", or "restore" for all that happened after a backup.
+	// In responses: "refused", "dropped", "too_early", "too_late", "lost", "cause", "gap", "id_clash", or "restore" for all that happened
+	// after a backup. A request without an id may say "skipped" or "gap" in place of "dropped".
 	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Only in responses, with "dropped": the step was in a record that ingest has skipped.
 	Skipped bool `protobuf:"varint,6,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// Only in requests: the version of the step, and whether its data has a negative number, so that the step may have lowered a sum.
-	Version       *uint64 `protobuf:"varint,7,opt,name=version,proto3,oneof" json:"version,omitempty"`
-	HasNegative   bool    `protobuf:"varint,8,opt,name=has_negative,json=hasNegative,proto3" json:"has_negative,omitempty"`
+	Version     *uint64 `protobuf:"varint,7,opt,name=version,proto3,oneof" json:"version,omitempty"`
+	HasNegative bool    `protobuf:"varint,8,opt,name=has_negative,json=hasNegative,proto3" json:"has_negative,omitempty"`
+	// The fields from here on are only for requests without an id. The specifications that the step may be of; none means all.
+	Specs []string `protobuf:"bytes,9,rep,name=specs,proto3" json:"specs,omitempty"`
+	// The most steps that are missing. With 0 it is one if there is an action or a request id, and else any number.
+	Count uint32 `protobuf:"varint,10,opt,name=count,proto3" json:"count,omitempty"`
+	// If set, the steps happened between event_time, which may be unknown, and this time.
+	Until *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`
+	// For a record of a source: its position, and spex.types.v1.Reading.again.
+	Position      *v1.Position `protobuf:"bytes,12,opt,name=position,proto3" json:"position,omitempty"`
+	Again         int64        `protobuf:"varint,13,opt,name=again,proto3" json:"again,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2104,6 +2114,41 @@ func (x *MissingStep) GetHasNegative() bool {
 		return x.HasNegative
 	}
 	return false
+}
+
+func (x *MissingStep) GetSpecs() []string {
+	if x != nil {
+		return x.Specs
+	}
+	return nil
+}
+
+func (x *MissingStep) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *MissingStep) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+func (x *MissingStep) GetPosition() *v1.Position {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+func (x *MissingStep) GetAgain() int64 {
+	if x != nil {
+		return x.Again
+	}
+	return 0
 }
 
 type TransitionResult struct {
@@ -12732,7 +12777,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\x04R\x03run\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x04R\x05count\x12*\n" +
-	"\x05steps\x18\x04 \x03(\v2\x14.spex.v1.MissingStepR\x05steps\"\x8f\x02\n" +
+	"\x05steps\x18\x04 \x03(\v2\x14.spex.v1.MissingStepR\x05steps\"\xb8\x03\n" +
 	"\vMissingStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -12743,7 +12788,13 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x18\n" +
 	"\askipped\x18\x06 \x01(\bR\askipped\x12\x1d\n" +
 	"\aversion\x18\a \x01(\x04H\x00R\aversion\x88\x01\x01\x12!\n" +
-	"\fhas_negative\x18\b \x01(\bR\vhasNegativeB\n" +
+	"\fhas_negative\x18\b \x01(\bR\vhasNegative\x12\x14\n" +
+	"\x05specs\x18\t \x03(\tR\x05specs\x12\x14\n" +
+	"\x05count\x18\n" +
+	" \x01(\rR\x05count\x120\n" +
+	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x123\n" +
+	"\bposition\x18\f \x01(\v2\x17.spex.types.v1.PositionR\bposition\x12\x14\n" +
+	"\x05again\x18\r \x01(\x03R\x05againB\n" +
 	"\n" +
 	"\b_version\"\xa5\x01\n" +
 	"\x10TransitionResult\x12\x1d\n" +
@@ -14066,310 +14117,312 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	18,  // 35: spex.v1.TransitionBatchRequest.dropped:type_name -> spex.v1.DroppedSteps
 	19,  // 36: spex.v1.DroppedSteps.steps:type_name -> spex.v1.MissingStep
 	147, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
-	16,  // 38: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	163, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
-	20,  // 40: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
-	23,  // 41: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
-	13,  // 42: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
-	11,  // 43: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
-	17,  // 44: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
-	43,  // 45: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
-	24,  // 46: spex.v1.Call.flush:type_name -> spex.v1.FlushStepsRequest
-	27,  // 47: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
-	28,  // 48: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
-	16,  // 49: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	163, // 50: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
-	21,  // 51: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
-	44,  // 52: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
-	25,  // 53: spex.v1.Answer.flush:type_name -> spex.v1.FlushStepsResponse
-	29,  // 54: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
-	0,   // 55: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	140, // 56: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	147, // 57: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	147, // 58: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	147, // 59: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	157, // 60: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	147, // 61: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	147, // 62: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
-	34,  // 63: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	149, // 64: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	147, // 65: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
-	19,  // 66: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
-	164, // 67: spex.v1.Instance.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
-	32,  // 68: spex.v1.Instance.not_checked:type_name -> spex.v1.NotChecked
-	165, // 69: spex.v1.Instance.lost_commits:type_name -> spex.types.v1.LostCommit
-	33,  // 70: spex.v1.NotChecked.reasons:type_name -> spex.v1.Doubt
-	147, // 71: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	147, // 72: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	147, // 73: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	155, // 74: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	156, // 75: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	157, // 76: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	158, // 77: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	141, // 78: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	159, // 79: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	161, // 80: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	166, // 81: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
-	148, // 82: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
-	153, // 83: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
-	36,  // 84: spex.v1.Step.fold:type_name -> spex.v1.Fold
-	164, // 85: spex.v1.Step.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
-	31,  // 86: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 87: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 88: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 89: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 90: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	31,  // 91: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	35,  // 92: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 93: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 94: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 95: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 96: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 97: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	163, // 98: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	31,  // 99: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	41,  // 100: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 101: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	147, // 102: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
-	41,  // 103: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	48,  // 104: spex.v1.ApplySpecificationRequest.options:type_name -> spex.v1.ApplyOptions
-	167, // 105: spex.v1.ApplyOptions.finish_after:type_name -> google.protobuf.Duration
-	168, // 106: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	169, // 107: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	170, // 108: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	170, // 109: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	170, // 110: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	170, // 111: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	49,  // 112: spex.v1.ApplySpecificationResponse.move:type_name -> spex.v1.InstanceMove
-	2,   // 113: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	147, // 114: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	59,  // 115: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	169, // 116: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
-	54,  // 117: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	168, // 118: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	59,  // 119: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	41,  // 120: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	59,  // 121: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	170, // 122: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	63,  // 123: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	65,  // 124: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	41,  // 125: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	147, // 126: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	147, // 127: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	64,  // 128: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	64,  // 129: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	147, // 130: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	170, // 131: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	170, // 132: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 133: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	67,  // 134: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 135: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	59,  // 136: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	170, // 137: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	67,  // 138: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	59,  // 139: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	170, // 140: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	59,  // 141: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 142: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	170, // 143: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 144: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	147, // 145: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	147, // 146: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	76,  // 147: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	74,  // 148: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
-	147, // 149: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
-	147, // 150: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	147, // 151: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	147, // 152: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	167, // 153: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	147, // 154: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	147, // 155: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	147, // 156: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
-	147, // 157: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	142, // 158: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	147, // 159: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
-	147, // 160: spex.v1.Checked.held_since:type_name -> google.protobuf.Timestamp
-	75,  // 161: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	147, // 162: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	77,  // 163: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
-	75,  // 164: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	147, // 165: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	164, // 166: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
-	147, // 167: spex.v1.BlindSpot.first_time:type_name -> google.protobuf.Timestamp
-	143, // 168: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	144, // 169: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	145, // 170: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	170, // 171: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	155, // 172: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	147, // 173: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	147, // 174: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	171, // 175: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	84,  // 176: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	157, // 177: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	75,  // 178: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	63,  // 179: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	147, // 180: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	147, // 181: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	172, // 182: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	147, // 183: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	77,  // 184: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	154, // 185: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	147, // 186: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	147, // 187: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	83,  // 188: spex.v1.DeviationInfo.nearby_losses:type_name -> spex.v1.NearbyLoss
-	147, // 189: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	170, // 190: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	147, // 191: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	59,  // 192: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	86,  // 193: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	86,  // 194: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	170, // 195: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	59,  // 196: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	170, // 197: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	173, // 198: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	147, // 199: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	147, // 200: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	147, // 201: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	170, // 202: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	59,  // 203: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	91,  // 204: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	93,  // 205: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	94,  // 206: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	170, // 207: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	147, // 208: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	147, // 209: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 210: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	170, // 211: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 212: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	98,  // 213: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	96,  // 214: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	97,  // 215: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	82,  // 216: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	41,  // 217: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	104, // 218: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	102, // 219: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	82,  // 220: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	81,  // 221: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	78,  // 222: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	79,  // 223: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	76,  // 224: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	79,  // 225: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	80,  // 226: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	101, // 227: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
-	146, // 228: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
-	174, // 229: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	175, // 230: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	103, // 231: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	147, // 232: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	159, // 233: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	147, // 234: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	167, // 235: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	176, // 236: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	177, // 237: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 238: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	178, // 239: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	107, // 240: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	106, // 241: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	108, // 242: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	108, // 243: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	147, // 244: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	110, // 245: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	111, // 246: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	147, // 247: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	167, // 248: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	167, // 249: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
-	114, // 250: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	114, // 251: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	167, // 252: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	167, // 253: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
-	114, // 254: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 255: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	167, // 256: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	119, // 257: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	119, // 258: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	119, // 259: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	120, // 260: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	111, // 261: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 262: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	167, // 263: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	133, // 264: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 265: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 266: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 267: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 268: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	30,  // 269: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	38,  // 270: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	40,  // 271: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	43,  // 272: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 273: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	45,  // 274: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	22,  // 275: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	24,  // 276: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
-	47,  // 277: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	51,  // 278: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	53,  // 279: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	56,  // 280: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	58,  // 281: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	61,  // 282: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	66,  // 283: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	69,  // 284: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	71,  // 285: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	73,  // 286: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	85,  // 287: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	88,  // 288: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	90,  // 289: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	95,  // 290: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	105, // 291: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	112, // 292: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	115, // 293: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	117, // 294: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	121, // 295: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	123, // 296: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	125, // 297: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	127, // 298: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	129, // 299: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	131, // 300: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 301: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 302: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	21,  // 303: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	20,  // 304: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	37,  // 305: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	39,  // 306: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	42,  // 307: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	44,  // 308: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 309: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	46,  // 310: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	26,  // 311: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	25,  // 312: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
-	50,  // 313: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	52,  // 314: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	55,  // 315: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	57,  // 316: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	60,  // 317: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	62,  // 318: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	68,  // 319: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	70,  // 320: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	72,  // 321: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	100, // 322: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	87,  // 323: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	89,  // 324: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	92,  // 325: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	99,  // 326: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	109, // 327: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	113, // 328: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	116, // 329: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	118, // 330: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	122, // 331: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	124, // 332: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	126, // 333: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	128, // 334: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	130, // 335: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	132, // 336: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	301, // [301:337] is the sub-list for method output_type
-	265, // [265:301] is the sub-list for method input_type
-	265, // [265:265] is the sub-list for extension type_name
-	265, // [265:265] is the sub-list for extension extendee
-	0,   // [0:265] is the sub-list for field type_name
+	147, // 38: spex.v1.MissingStep.until:type_name -> google.protobuf.Timestamp
+	149, // 39: spex.v1.MissingStep.position:type_name -> spex.types.v1.Position
+	16,  // 40: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
+	163, // 41: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	20,  // 42: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
+	23,  // 43: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
+	13,  // 44: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
+	11,  // 45: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
+	17,  // 46: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
+	43,  // 47: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
+	24,  // 48: spex.v1.Call.flush:type_name -> spex.v1.FlushStepsRequest
+	27,  // 49: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
+	28,  // 50: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
+	16,  // 51: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
+	163, // 52: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	21,  // 53: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
+	44,  // 54: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
+	25,  // 55: spex.v1.Answer.flush:type_name -> spex.v1.FlushStepsResponse
+	29,  // 56: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
+	0,   // 57: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
+	140, // 58: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	147, // 59: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	147, // 60: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	147, // 61: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	157, // 62: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	147, // 63: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	147, // 64: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	34,  // 65: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
+	149, // 66: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	147, // 67: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	19,  // 68: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
+	164, // 69: spex.v1.Instance.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
+	32,  // 70: spex.v1.Instance.not_checked:type_name -> spex.v1.NotChecked
+	165, // 71: spex.v1.Instance.lost_commits:type_name -> spex.types.v1.LostCommit
+	33,  // 72: spex.v1.NotChecked.reasons:type_name -> spex.v1.Doubt
+	147, // 73: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	147, // 74: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	147, // 75: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	155, // 76: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	156, // 77: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	157, // 78: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	158, // 79: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	141, // 80: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	159, // 81: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	161, // 82: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	166, // 83: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	148, // 84: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
+	153, // 85: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
+	36,  // 86: spex.v1.Step.fold:type_name -> spex.v1.Fold
+	164, // 87: spex.v1.Step.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
+	31,  // 88: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 89: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 90: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 91: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 92: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	31,  // 93: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	35,  // 94: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 95: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 96: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 97: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 98: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 99: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	163, // 100: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	31,  // 101: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	41,  // 102: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 103: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	147, // 104: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	41,  // 105: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	48,  // 106: spex.v1.ApplySpecificationRequest.options:type_name -> spex.v1.ApplyOptions
+	167, // 107: spex.v1.ApplyOptions.finish_after:type_name -> google.protobuf.Duration
+	168, // 108: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	169, // 109: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	170, // 110: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	170, // 111: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	170, // 112: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	170, // 113: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	49,  // 114: spex.v1.ApplySpecificationResponse.move:type_name -> spex.v1.InstanceMove
+	2,   // 115: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	147, // 116: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	59,  // 117: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	169, // 118: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	54,  // 119: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	168, // 120: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	59,  // 121: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	41,  // 122: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	59,  // 123: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	170, // 124: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	63,  // 125: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	65,  // 126: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	41,  // 127: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	147, // 128: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	147, // 129: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	64,  // 130: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	64,  // 131: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	147, // 132: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	170, // 133: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	170, // 134: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 135: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	67,  // 136: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 137: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	59,  // 138: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	170, // 139: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	67,  // 140: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	59,  // 141: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	170, // 142: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	59,  // 143: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 144: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	170, // 145: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 146: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	147, // 147: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	147, // 148: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	76,  // 149: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	74,  // 150: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
+	147, // 151: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	147, // 152: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	147, // 153: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	147, // 154: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	167, // 155: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	147, // 156: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	147, // 157: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	147, // 158: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
+	147, // 159: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	142, // 160: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	147, // 161: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	147, // 162: spex.v1.Checked.held_since:type_name -> google.protobuf.Timestamp
+	75,  // 163: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	147, // 164: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	77,  // 165: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
+	75,  // 166: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
+	147, // 167: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	164, // 168: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
+	147, // 169: spex.v1.BlindSpot.first_time:type_name -> google.protobuf.Timestamp
+	143, // 170: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	144, // 171: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	145, // 172: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	170, // 173: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	155, // 174: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	147, // 175: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	147, // 176: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	171, // 177: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	84,  // 178: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	157, // 179: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	75,  // 180: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	63,  // 181: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	147, // 182: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	147, // 183: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	172, // 184: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	147, // 185: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	77,  // 186: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	154, // 187: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	147, // 188: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	147, // 189: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	83,  // 190: spex.v1.DeviationInfo.nearby_losses:type_name -> spex.v1.NearbyLoss
+	147, // 191: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	170, // 192: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	147, // 193: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	59,  // 194: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	86,  // 195: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	86,  // 196: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	170, // 197: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	59,  // 198: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	170, // 199: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	173, // 200: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	147, // 201: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	147, // 202: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	147, // 203: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	170, // 204: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	59,  // 205: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	91,  // 206: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	93,  // 207: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	94,  // 208: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	170, // 209: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	147, // 210: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	147, // 211: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 212: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	170, // 213: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 214: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	98,  // 215: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	96,  // 216: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	97,  // 217: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	82,  // 218: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	41,  // 219: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	104, // 220: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	102, // 221: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	82,  // 222: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	81,  // 223: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	78,  // 224: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	79,  // 225: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	76,  // 226: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	79,  // 227: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	80,  // 228: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	101, // 229: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
+	146, // 230: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
+	174, // 231: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	175, // 232: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	103, // 233: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	147, // 234: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	159, // 235: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	147, // 236: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	167, // 237: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	176, // 238: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	177, // 239: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 240: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	178, // 241: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	107, // 242: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	106, // 243: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	108, // 244: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	108, // 245: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	147, // 246: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	110, // 247: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	111, // 248: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	147, // 249: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	167, // 250: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	167, // 251: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
+	114, // 252: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	114, // 253: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	167, // 254: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	167, // 255: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
+	114, // 256: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 257: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	167, // 258: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	119, // 259: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	119, // 260: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	119, // 261: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	120, // 262: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	111, // 263: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 264: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	167, // 265: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	133, // 266: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 267: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 268: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 269: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 270: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	30,  // 271: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	38,  // 272: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	40,  // 273: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	43,  // 274: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 275: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	45,  // 276: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 277: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	24,  // 278: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
+	47,  // 279: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	51,  // 280: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	53,  // 281: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	56,  // 282: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	58,  // 283: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	61,  // 284: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	66,  // 285: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	69,  // 286: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	71,  // 287: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	73,  // 288: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	85,  // 289: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	88,  // 290: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	90,  // 291: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	95,  // 292: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	105, // 293: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	112, // 294: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	115, // 295: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	117, // 296: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	121, // 297: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	123, // 298: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	125, // 299: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	127, // 300: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	129, // 301: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	131, // 302: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 303: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 304: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 305: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 306: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	37,  // 307: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	39,  // 308: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	42,  // 309: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	44,  // 310: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 311: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	46,  // 312: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	26,  // 313: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	25,  // 314: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
+	50,  // 315: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	52,  // 316: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	55,  // 317: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	57,  // 318: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	60,  // 319: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	62,  // 320: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	68,  // 321: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	70,  // 322: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	72,  // 323: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	100, // 324: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	87,  // 325: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	89,  // 326: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	92,  // 327: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	99,  // 328: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	109, // 329: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	113, // 330: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	116, // 331: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	118, // 332: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	122, // 333: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	124, // 334: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	126, // 335: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	128, // 336: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	130, // 337: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	132, // 338: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	303, // [303:339] is the sub-list for method output_type
+	267, // [267:303] is the sub-list for method input_type
+	267, // [267:267] is the sub-list for extension type_name
+	267, // [267:267] is the sub-list for extension extendee
+	0,   // [0:267] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }

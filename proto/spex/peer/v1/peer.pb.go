@@ -86,7 +86,7 @@ func (x ChangeMembershipRequest_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMembershipRequest_Kind.Descriptor instead.
 func (ChangeMembershipRequest_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31, 0}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{32, 0}
 }
 
 // Target names the cluster, group, sender and receiver of a request. The cluster id is
@@ -209,6 +209,7 @@ type ForwardRequest struct {
 	//	*ForwardRequest_Probe
 	//	*ForwardRequest_MissingStep
 	//	*ForwardRequest_LostCommits
+	//	*ForwardRequest_StrayLosses
 	Request       isForwardRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -485,6 +486,15 @@ func (x *ForwardRequest) GetLostCommits() *v1.MarkLostCommitsRequest {
 	return nil
 }
 
+func (x *ForwardRequest) GetStrayLosses() *StrayLossesRequest {
+	if x != nil {
+		if x, ok := x.Request.(*ForwardRequest_StrayLosses); ok {
+			return x.StrayLosses
+		}
+	}
+	return nil
+}
+
 type isForwardRequest_Request interface {
 	isForwardRequest_Request()
 }
@@ -566,6 +576,10 @@ type ForwardRequest_LostCommits struct {
 	LostCommits *v1.MarkLostCommitsRequest `protobuf:"bytes,1400,opt,name=lost_commits,json=lostCommits,proto3,oneof"`
 }
 
+type ForwardRequest_StrayLosses struct {
+	StrayLosses *StrayLossesRequest `protobuf:"bytes,1500,opt,name=stray_losses,json=strayLosses,proto3,oneof"`
+}
+
 func (*ForwardRequest_Init) isForwardRequest_Request() {}
 
 func (*ForwardRequest_Steps) isForwardRequest_Request() {}
@@ -604,6 +618,53 @@ func (*ForwardRequest_MissingStep) isForwardRequest_Request() {}
 
 func (*ForwardRequest_LostCommits) isForwardRequest_Request() {}
 
+func (*ForwardRequest_StrayLosses) isForwardRequest_Request() {}
+
+// StrayLossesRequest tells a shard of missing steps whose instances are unknown.
+type StrayLossesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Parts         []*v11.StrayLosses     `protobuf:"bytes,1,rep,name=parts,proto3" json:"parts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StrayLossesRequest) Reset() {
+	*x = StrayLossesRequest{}
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StrayLossesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StrayLossesRequest) ProtoMessage() {}
+
+func (x *StrayLossesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StrayLossesRequest.ProtoReflect.Descriptor instead.
+func (*StrayLossesRequest) Descriptor() ([]byte, []int) {
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *StrayLossesRequest) GetParts() []*v11.StrayLosses {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
 // ProbeRequest asks a shard about deviations of one specification. Times are Unix nanoseconds.
 type ProbeRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -634,7 +695,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[2]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -646,7 +707,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[2]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -659,7 +720,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{2}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ProbeRequest) GetNamespace() string {
@@ -775,7 +836,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[3]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -787,7 +848,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[3]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -800,7 +861,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{3}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ProbeResponse) GetImpacts() []*v11.ImpactRecord {
@@ -889,7 +950,7 @@ type DeviatingSteps struct {
 
 func (x *DeviatingSteps) Reset() {
 	*x = DeviatingSteps{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -901,7 +962,7 @@ func (x *DeviatingSteps) String() string {
 func (*DeviatingSteps) ProtoMessage() {}
 
 func (x *DeviatingSteps) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -914,7 +975,7 @@ func (x *DeviatingSteps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviatingSteps.ProtoReflect.Descriptor instead.
 func (*DeviatingSteps) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{4}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DeviatingSteps) GetSpec() string {
@@ -974,7 +1035,7 @@ type Profile struct {
 
 func (x *Profile) Reset() {
 	*x = Profile{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -986,7 +1047,7 @@ func (x *Profile) String() string {
 func (*Profile) ProtoMessage() {}
 
 func (x *Profile) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -999,7 +1060,7 @@ func (x *Profile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Profile.ProtoReflect.Descriptor instead.
 func (*Profile) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Profile) GetAffected() bool {
@@ -1106,7 +1167,7 @@ type TrialRequest struct {
 
 func (x *TrialRequest) Reset() {
 	*x = TrialRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1179,7 @@ func (x *TrialRequest) String() string {
 func (*TrialRequest) ProtoMessage() {}
 
 func (x *TrialRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1192,7 @@ func (x *TrialRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialRequest.ProtoReflect.Descriptor instead.
 func (*TrialRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TrialRequest) GetNamespace() string {
@@ -1174,7 +1235,7 @@ type SpecLimit struct {
 
 func (x *SpecLimit) Reset() {
 	*x = SpecLimit{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1186,7 +1247,7 @@ func (x *SpecLimit) String() string {
 func (*SpecLimit) ProtoMessage() {}
 
 func (x *SpecLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1199,7 +1260,7 @@ func (x *SpecLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecLimit.ProtoReflect.Descriptor instead.
 func (*SpecLimit) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SpecLimit) GetNamespace() string {
@@ -1231,7 +1292,7 @@ type ReadModelsRequest struct {
 
 func (x *ReadModelsRequest) Reset() {
 	*x = ReadModelsRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1243,7 +1304,7 @@ func (x *ReadModelsRequest) String() string {
 func (*ReadModelsRequest) ProtoMessage() {}
 
 func (x *ReadModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1256,7 +1317,7 @@ func (x *ReadModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadModelsRequest.ProtoReflect.Descriptor instead.
 func (*ReadModelsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReadModelsRequest) GetNamespace() string {
@@ -1289,7 +1350,7 @@ type ReadModelsResponse struct {
 
 func (x *ReadModelsResponse) Reset() {
 	*x = ReadModelsResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1362,7 @@ func (x *ReadModelsResponse) String() string {
 func (*ReadModelsResponse) ProtoMessage() {}
 
 func (x *ReadModelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1375,7 @@ func (x *ReadModelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadModelsResponse.ProtoReflect.Descriptor instead.
 func (*ReadModelsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReadModelsResponse) GetTallies() []*v11.Tally {
@@ -1335,7 +1396,7 @@ type StepBatch struct {
 
 func (x *StepBatch) Reset() {
 	*x = StepBatch{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1347,7 +1408,7 @@ func (x *StepBatch) String() string {
 func (*StepBatch) ProtoMessage() {}
 
 func (x *StepBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1360,7 +1421,7 @@ func (x *StepBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepBatch.ProtoReflect.Descriptor instead.
 func (*StepBatch) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *StepBatch) GetSteps() []*v1.TransitionRequest {
@@ -1386,7 +1447,7 @@ type StepBatchResult struct {
 
 func (x *StepBatchResult) Reset() {
 	*x = StepBatchResult{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1398,7 +1459,7 @@ func (x *StepBatchResult) String() string {
 func (*StepBatchResult) ProtoMessage() {}
 
 func (x *StepBatchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1411,7 +1472,7 @@ func (x *StepBatchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepBatchResult.ProtoReflect.Descriptor instead.
 func (*StepBatchResult) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StepBatchResult) GetResults() []*v1.TransitionResult {
@@ -1432,7 +1493,7 @@ type SlotSpan struct {
 
 func (x *SlotSpan) Reset() {
 	*x = SlotSpan{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1505,7 @@ func (x *SlotSpan) String() string {
 func (*SlotSpan) ProtoMessage() {}
 
 func (x *SlotSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1518,7 @@ func (x *SlotSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotSpan.ProtoReflect.Descriptor instead.
 func (*SlotSpan) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SlotSpan) GetFirst() uint32 {
@@ -1506,7 +1567,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1579,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1592,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ForwardResponse) GetSplits() []*v11.Split {
@@ -1809,7 +1870,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1821,7 +1882,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1834,7 +1895,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ProposeRequest) GetTarget() *Target {
@@ -1872,7 +1933,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1884,7 +1945,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1897,7 +1958,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -1958,7 +2019,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2031,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2044,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReadIndexRequest) GetTarget() *Target {
@@ -2002,7 +2063,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2014,7 +2075,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2027,7 +2088,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{17}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -2052,7 +2113,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2064,7 +2125,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2077,7 +2138,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{18}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ConfirmRequest) GetTarget() *Target {
@@ -2122,7 +2183,7 @@ type ConfirmResponse struct {
 
 func (x *ConfirmResponse) Reset() {
 	*x = ConfirmResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2134,7 +2195,7 @@ func (x *ConfirmResponse) String() string {
 func (*ConfirmResponse) ProtoMessage() {}
 
 func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2147,7 +2208,7 @@ func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ConfirmResponse) GetConfirmed() bool {
@@ -2203,7 +2264,7 @@ type PledgeRequest struct {
 
 func (x *PledgeRequest) Reset() {
 	*x = PledgeRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2276,7 @@ func (x *PledgeRequest) String() string {
 func (*PledgeRequest) ProtoMessage() {}
 
 func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,7 +2289,7 @@ func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeRequest.ProtoReflect.Descriptor instead.
 func (*PledgeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PledgeRequest) GetTarget() *Target {
@@ -2285,7 +2346,7 @@ type PledgeResponse struct {
 
 func (x *PledgeResponse) Reset() {
 	*x = PledgeResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2358,7 @@ func (x *PledgeResponse) String() string {
 func (*PledgeResponse) ProtoMessage() {}
 
 func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2371,7 @@ func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeResponse.ProtoReflect.Descriptor instead.
 func (*PledgeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{21}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PledgeResponse) GetPledged() bool {
@@ -2345,7 +2406,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2357,7 +2418,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2370,7 +2431,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JoinRequest) GetTarget() *Target {
@@ -2403,7 +2464,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2415,7 +2476,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2428,7 +2489,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -2458,7 +2519,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2470,7 +2531,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2483,7 +2544,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StatusRequest) GetTarget() *Target {
@@ -2580,7 +2641,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2592,7 +2653,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2605,7 +2666,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *StatusResponse) GetGroups() []*GroupStatus {
@@ -2770,7 +2831,7 @@ type Links struct {
 
 func (x *Links) Reset() {
 	*x = Links{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2782,7 +2843,7 @@ func (x *Links) String() string {
 func (*Links) ProtoMessage() {}
 
 func (x *Links) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2795,7 +2856,7 @@ func (x *Links) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Links.ProtoReflect.Descriptor instead.
 func (*Links) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Links) GetDirect() []string {
@@ -2860,7 +2921,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2872,7 +2933,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2885,7 +2946,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GroupStatus) GetGroup() uint32 {
@@ -3056,7 +3117,7 @@ type Laggard struct {
 
 func (x *Laggard) Reset() {
 	*x = Laggard{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3068,7 +3129,7 @@ func (x *Laggard) String() string {
 func (*Laggard) ProtoMessage() {}
 
 func (x *Laggard) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3081,7 +3142,7 @@ func (x *Laggard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Laggard.ProtoReflect.Descriptor instead.
 func (*Laggard) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Laggard) GetNode() string {
@@ -3127,7 +3188,7 @@ type ReadReportsRequest struct {
 
 func (x *ReadReportsRequest) Reset() {
 	*x = ReadReportsRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3139,7 +3200,7 @@ func (x *ReadReportsRequest) String() string {
 func (*ReadReportsRequest) ProtoMessage() {}
 
 func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3152,7 +3213,7 @@ func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsRequest.ProtoReflect.Descriptor instead.
 func (*ReadReportsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReadReportsRequest) GetAfterId() uint64 {
@@ -3223,7 +3284,7 @@ type ReadReportsResponse struct {
 
 func (x *ReadReportsResponse) Reset() {
 	*x = ReadReportsResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3235,7 +3296,7 @@ func (x *ReadReportsResponse) String() string {
 func (*ReadReportsResponse) ProtoMessage() {}
 
 func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3248,7 +3309,7 @@ func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsResponse.ProtoReflect.Descriptor instead.
 func (*ReadReportsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReadReportsResponse) GetReports() []*v1.Report {
@@ -3288,7 +3349,7 @@ type ChangeMembershipRequest struct {
 
 func (x *ChangeMembershipRequest) Reset() {
 	*x = ChangeMembershipRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3300,7 +3361,7 @@ func (x *ChangeMembershipRequest) String() string {
 func (*ChangeMembershipRequest) ProtoMessage() {}
 
 func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3313,7 +3374,7 @@ func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ChangeMembershipRequest) GetTarget() *Target {
@@ -3359,7 +3420,7 @@ type ChangeMembershipResponse struct {
 
 func (x *ChangeMembershipResponse) Reset() {
 	*x = ChangeMembershipResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3371,7 +3432,7 @@ func (x *ChangeMembershipResponse) String() string {
 func (*ChangeMembershipResponse) ProtoMessage() {}
 
 func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3384,7 +3445,7 @@ func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{32}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{33}
 }
 
 type PlacementRequest struct {
@@ -3396,7 +3457,7 @@ type PlacementRequest struct {
 
 func (x *PlacementRequest) Reset() {
 	*x = PlacementRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3408,7 +3469,7 @@ func (x *PlacementRequest) String() string {
 func (*PlacementRequest) ProtoMessage() {}
 
 func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3421,7 +3482,7 @@ func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementRequest.ProtoReflect.Descriptor instead.
 func (*PlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{33}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PlacementRequest) GetTarget() *Target {
@@ -3450,7 +3511,7 @@ type PlacementResponse struct {
 
 func (x *PlacementResponse) Reset() {
 	*x = PlacementResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3462,7 +3523,7 @@ func (x *PlacementResponse) String() string {
 func (*PlacementResponse) ProtoMessage() {}
 
 func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3475,7 +3536,7 @@ func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResponse.ProtoReflect.Descriptor instead.
 func (*PlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{34}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PlacementResponse) GetSteps() []*PlacementChange {
@@ -3541,7 +3602,7 @@ type PlacementChange struct {
 
 func (x *PlacementChange) Reset() {
 	*x = PlacementChange{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3553,7 +3614,7 @@ func (x *PlacementChange) String() string {
 func (*PlacementChange) ProtoMessage() {}
 
 func (x *PlacementChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3566,7 +3627,7 @@ func (x *PlacementChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementChange.ProtoReflect.Descriptor instead.
 func (*PlacementChange) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{35}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PlacementChange) GetKind() int32 {
@@ -3615,7 +3676,7 @@ type PlacementWait struct {
 
 func (x *PlacementWait) Reset() {
 	*x = PlacementWait{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3627,7 +3688,7 @@ func (x *PlacementWait) String() string {
 func (*PlacementWait) ProtoMessage() {}
 
 func (x *PlacementWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3640,7 +3701,7 @@ func (x *PlacementWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementWait.ProtoReflect.Descriptor instead.
 func (*PlacementWait) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{36}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PlacementWait) GetGroup() uint32 {
@@ -3675,7 +3736,7 @@ type ReadStateRequest struct {
 
 func (x *ReadStateRequest) Reset() {
 	*x = ReadStateRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3687,7 +3748,7 @@ func (x *ReadStateRequest) String() string {
 func (*ReadStateRequest) ProtoMessage() {}
 
 func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3700,7 +3761,7 @@ func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateRequest.ProtoReflect.Descriptor instead.
 func (*ReadStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{37}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReadStateRequest) GetTarget() *Target {
@@ -3726,7 +3787,7 @@ type ReadStateResponse struct {
 
 func (x *ReadStateResponse) Reset() {
 	*x = ReadStateResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3738,7 +3799,7 @@ func (x *ReadStateResponse) String() string {
 func (*ReadStateResponse) ProtoMessage() {}
 
 func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3751,7 +3812,7 @@ func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateResponse.ProtoReflect.Descriptor instead.
 func (*ReadStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{38}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReadStateResponse) GetData() []byte {
@@ -3772,7 +3833,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12!\n" +
-	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xba\v\n" +
+	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\x82\f\n" +
 	"\x0eForwardRequest\x12,\n" +
 	"\x06target\x18\x01 \x01(\v2\x14.spex.peer.v1.TargetR\x06target\x12\x12\n" +
 	"\x04hops\x18\x02 \x01(\rR\x04hops\x12\x1c\n" +
@@ -3808,8 +3869,11 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05probe\x18\xe9\a \x01(\v2\x1a.spex.peer.v1.ProbeRequestH\x00R\x05probe\x12?\n" +
 	"\fmissing_step\x18\xea\a \x01(\v2\x19.spex.state.v1.RefuseStepH\x00R\vmissingStep\x12E\n" +
 	"\flost_commits\x18\xf8\n" +
-	" \x01(\v2\x1f.spex.v1.MarkLostCommitsRequestH\x00R\vlostCommitsB\t\n" +
-	"\arequest\"\x9d\x03\n" +
+	" \x01(\v2\x1f.spex.v1.MarkLostCommitsRequestH\x00R\vlostCommits\x12F\n" +
+	"\fstray_losses\x18\xdc\v \x01(\v2 .spex.peer.v1.StrayLossesRequestH\x00R\vstrayLossesB\t\n" +
+	"\arequest\"F\n" +
+	"\x12StrayLossesRequest\x120\n" +
+	"\x05parts\x18\x01 \x03(\v2\x1a.spex.state.v1.StrayLossesR\x05parts\"\x9d\x03\n" +
 	"\fProbeRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x18\n" +
@@ -4117,198 +4181,202 @@ func file_spex_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_spex_peer_v1_peer_proto_goTypes = []any{
 	(ChangeMembershipRequest_Kind)(0),      // 0: spex.peer.v1.ChangeMembershipRequest.Kind
 	(*Target)(nil),                         // 1: spex.peer.v1.Target
 	(*ForwardRequest)(nil),                 // 2: spex.peer.v1.ForwardRequest
-	(*ProbeRequest)(nil),                   // 3: spex.peer.v1.ProbeRequest
-	(*ProbeResponse)(nil),                  // 4: spex.peer.v1.ProbeResponse
-	(*DeviatingSteps)(nil),                 // 5: spex.peer.v1.DeviatingSteps
-	(*Profile)(nil),                        // 6: spex.peer.v1.Profile
-	(*TrialRequest)(nil),                   // 7: spex.peer.v1.TrialRequest
-	(*SpecLimit)(nil),                      // 8: spex.peer.v1.SpecLimit
-	(*ReadModelsRequest)(nil),              // 9: spex.peer.v1.ReadModelsRequest
-	(*ReadModelsResponse)(nil),             // 10: spex.peer.v1.ReadModelsResponse
-	(*StepBatch)(nil),                      // 11: spex.peer.v1.StepBatch
-	(*StepBatchResult)(nil),                // 12: spex.peer.v1.StepBatchResult
-	(*SlotSpan)(nil),                       // 13: spex.peer.v1.SlotSpan
-	(*ForwardResponse)(nil),                // 14: spex.peer.v1.ForwardResponse
-	(*ProposeRequest)(nil),                 // 15: spex.peer.v1.ProposeRequest
-	(*ProposeResponse)(nil),                // 16: spex.peer.v1.ProposeResponse
-	(*ReadIndexRequest)(nil),               // 17: spex.peer.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),              // 18: spex.peer.v1.ReadIndexResponse
-	(*ConfirmRequest)(nil),                 // 19: spex.peer.v1.ConfirmRequest
-	(*ConfirmResponse)(nil),                // 20: spex.peer.v1.ConfirmResponse
-	(*PledgeRequest)(nil),                  // 21: spex.peer.v1.PledgeRequest
-	(*PledgeResponse)(nil),                 // 22: spex.peer.v1.PledgeResponse
-	(*JoinRequest)(nil),                    // 23: spex.peer.v1.JoinRequest
-	(*JoinResponse)(nil),                   // 24: spex.peer.v1.JoinResponse
-	(*StatusRequest)(nil),                  // 25: spex.peer.v1.StatusRequest
-	(*StatusResponse)(nil),                 // 26: spex.peer.v1.StatusResponse
-	(*Links)(nil),                          // 27: spex.peer.v1.Links
-	(*GroupStatus)(nil),                    // 28: spex.peer.v1.GroupStatus
-	(*Laggard)(nil),                        // 29: spex.peer.v1.Laggard
-	(*ReadReportsRequest)(nil),             // 30: spex.peer.v1.ReadReportsRequest
-	(*ReadReportsResponse)(nil),            // 31: spex.peer.v1.ReadReportsResponse
-	(*ChangeMembershipRequest)(nil),        // 32: spex.peer.v1.ChangeMembershipRequest
-	(*ChangeMembershipResponse)(nil),       // 33: spex.peer.v1.ChangeMembershipResponse
-	(*PlacementRequest)(nil),               // 34: spex.peer.v1.PlacementRequest
-	(*PlacementResponse)(nil),              // 35: spex.peer.v1.PlacementResponse
-	(*PlacementChange)(nil),                // 36: spex.peer.v1.PlacementChange
-	(*PlacementWait)(nil),                  // 37: spex.peer.v1.PlacementWait
-	(*ReadStateRequest)(nil),               // 38: spex.peer.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),              // 39: spex.peer.v1.ReadStateResponse
-	nil,                                    // 40: spex.peer.v1.Profile.MetaEntry
-	nil,                                    // 41: spex.peer.v1.Profile.DataEntry
-	(*v1.InitInstanceRequest)(nil),         // 42: spex.v1.InitInstanceRequest
-	(*v1.DeleteInstanceRequest)(nil),       // 43: spex.v1.DeleteInstanceRequest
-	(*v1.GetInstanceRequest)(nil),          // 44: spex.v1.GetInstanceRequest
-	(*v1.GetHistoryRequest)(nil),           // 45: spex.v1.GetHistoryRequest
-	(*v1.ListInstancesRequest)(nil),        // 46: spex.v1.ListInstancesRequest
-	(*v1.ListDeviationsRequest)(nil),       // 47: spex.v1.ListDeviationsRequest
-	(*v1.MockInstanceRequest)(nil),         // 48: spex.v1.MockInstanceRequest
-	(*v1.DeleteMatchingRequest)(nil),       // 49: spex.v1.DeleteMatchingRequest
-	(*v1.SendTestNotificationRequest)(nil), // 50: spex.v1.SendTestNotificationRequest
-	(*v1.MigrateInstancesRequest)(nil),     // 51: spex.v1.MigrateInstancesRequest
-	(*v1.CountInstancesRequest)(nil),       // 52: spex.v1.CountInstancesRequest
-	(*v11.CountRecords)(nil),               // 53: spex.state.v1.CountRecords
-	(*v11.RefuseStep)(nil),                 // 54: spex.state.v1.RefuseStep
-	(*v1.MarkLostCommitsRequest)(nil),      // 55: spex.v1.MarkLostCommitsRequest
-	(*v1.DeviationInfo)(nil),               // 56: spex.v1.DeviationInfo
-	(*v11.ImpactRecord)(nil),               // 57: spex.state.v1.ImpactRecord
-	(*v1.AffectedInstance)(nil),            // 58: spex.v1.AffectedInstance
-	(*v12.Sender)(nil),                     // 59: spex.types.v1.Sender
-	(*v12.Specification)(nil),              // 60: spex.types.v1.Specification
-	(*v11.Tally)(nil),                      // 61: spex.state.v1.Tally
-	(*v1.TransitionRequest)(nil),           // 62: spex.v1.TransitionRequest
-	(*v1.TransitionResult)(nil),            // 63: spex.v1.TransitionResult
-	(*v11.Split)(nil),                      // 64: spex.state.v1.Split
-	(*v1.StepResponse)(nil),                // 65: spex.v1.StepResponse
-	(*v1.DeleteInstanceResponse)(nil),      // 66: spex.v1.DeleteInstanceResponse
-	(*v1.GetInstanceResponse)(nil),         // 67: spex.v1.GetInstanceResponse
-	(*v1.GetHistoryResponse)(nil),          // 68: spex.v1.GetHistoryResponse
-	(*v1.ListInstancesResponse)(nil),       // 69: spex.v1.ListInstancesResponse
-	(*v1.ListDeviationsResponse)(nil),      // 70: spex.v1.ListDeviationsResponse
-	(*v1.DeleteMatchingResponse)(nil),      // 71: spex.v1.DeleteMatchingResponse
-	(*v1.NotificationTest)(nil),            // 72: spex.v1.NotificationTest
-	(*v1.TrySpecificationResponse)(nil),    // 73: spex.v1.TrySpecificationResponse
-	(*v1.MigrateInstancesResponse)(nil),    // 74: spex.v1.MigrateInstancesResponse
-	(*v1.CountInstancesResponse)(nil),      // 75: spex.v1.CountInstancesResponse
-	(*v1.MarkLostCommitsResponse)(nil),     // 76: spex.v1.MarkLostCommitsResponse
-	(*v11.Command)(nil),                    // 77: spex.state.v1.Command
-	(*v12.ErrorDetail)(nil),                // 78: spex.types.v1.ErrorDetail
-	(*v11.Node)(nil),                       // 79: spex.state.v1.Node
-	(*v12.Space)(nil),                      // 80: spex.types.v1.Space
-	(*v12.Memory)(nil),                     // 81: spex.types.v1.Memory
-	(*v12.Notifications)(nil),              // 82: spex.types.v1.Notifications
-	(v12.ReportKind)(0),                    // 83: spex.types.v1.ReportKind
-	(*v1.Report)(nil),                      // 84: spex.v1.Report
-	(*v1.ReportGap)(nil),                   // 85: spex.v1.ReportGap
+	(*StrayLossesRequest)(nil),             // 3: spex.peer.v1.StrayLossesRequest
+	(*ProbeRequest)(nil),                   // 4: spex.peer.v1.ProbeRequest
+	(*ProbeResponse)(nil),                  // 5: spex.peer.v1.ProbeResponse
+	(*DeviatingSteps)(nil),                 // 6: spex.peer.v1.DeviatingSteps
+	(*Profile)(nil),                        // 7: spex.peer.v1.Profile
+	(*TrialRequest)(nil),                   // 8: spex.peer.v1.TrialRequest
+	(*SpecLimit)(nil),                      // 9: spex.peer.v1.SpecLimit
+	(*ReadModelsRequest)(nil),              // 10: spex.peer.v1.ReadModelsRequest
+	(*ReadModelsResponse)(nil),             // 11: spex.peer.v1.ReadModelsResponse
+	(*StepBatch)(nil),                      // 12: spex.peer.v1.StepBatch
+	(*StepBatchResult)(nil),                // 13: spex.peer.v1.StepBatchResult
+	(*SlotSpan)(nil),                       // 14: spex.peer.v1.SlotSpan
+	(*ForwardResponse)(nil),                // 15: spex.peer.v1.ForwardResponse
+	(*ProposeRequest)(nil),                 // 16: spex.peer.v1.ProposeRequest
+	(*ProposeResponse)(nil),                // 17: spex.peer.v1.ProposeResponse
+	(*ReadIndexRequest)(nil),               // 18: spex.peer.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),              // 19: spex.peer.v1.ReadIndexResponse
+	(*ConfirmRequest)(nil),                 // 20: spex.peer.v1.ConfirmRequest
+	(*ConfirmResponse)(nil),                // 21: spex.peer.v1.ConfirmResponse
+	(*PledgeRequest)(nil),                  // 22: spex.peer.v1.PledgeRequest
+	(*PledgeResponse)(nil),                 // 23: spex.peer.v1.PledgeResponse
+	(*JoinRequest)(nil),                    // 24: spex.peer.v1.JoinRequest
+	(*JoinResponse)(nil),                   // 25: spex.peer.v1.JoinResponse
+	(*StatusRequest)(nil),                  // 26: spex.peer.v1.StatusRequest
+	(*StatusResponse)(nil),                 // 27: spex.peer.v1.StatusResponse
+	(*Links)(nil),                          // 28: spex.peer.v1.Links
+	(*GroupStatus)(nil),                    // 29: spex.peer.v1.GroupStatus
+	(*Laggard)(nil),                        // 30: spex.peer.v1.Laggard
+	(*ReadReportsRequest)(nil),             // 31: spex.peer.v1.ReadReportsRequest
+	(*ReadReportsResponse)(nil),            // 32: spex.peer.v1.ReadReportsResponse
+	(*ChangeMembershipRequest)(nil),        // 33: spex.peer.v1.ChangeMembershipRequest
+	(*ChangeMembershipResponse)(nil),       // 34: spex.peer.v1.ChangeMembershipResponse
+	(*PlacementRequest)(nil),               // 35: spex.peer.v1.PlacementRequest
+	(*PlacementResponse)(nil),              // 36: spex.peer.v1.PlacementResponse
+	(*PlacementChange)(nil),                // 37: spex.peer.v1.PlacementChange
+	(*PlacementWait)(nil),                  // 38: spex.peer.v1.PlacementWait
+	(*ReadStateRequest)(nil),               // 39: spex.peer.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),              // 40: spex.peer.v1.ReadStateResponse
+	nil,                                    // 41: spex.peer.v1.Profile.MetaEntry
+	nil,                                    // 42: spex.peer.v1.Profile.DataEntry
+	(*v1.InitInstanceRequest)(nil),         // 43: spex.v1.InitInstanceRequest
+	(*v1.DeleteInstanceRequest)(nil),       // 44: spex.v1.DeleteInstanceRequest
+	(*v1.GetInstanceRequest)(nil),          // 45: spex.v1.GetInstanceRequest
+	(*v1.GetHistoryRequest)(nil),           // 46: spex.v1.GetHistoryRequest
+	(*v1.ListInstancesRequest)(nil),        // 47: spex.v1.ListInstancesRequest
+	(*v1.ListDeviationsRequest)(nil),       // 48: spex.v1.ListDeviationsRequest
+	(*v1.MockInstanceRequest)(nil),         // 49: spex.v1.MockInstanceRequest
+	(*v1.DeleteMatchingRequest)(nil),       // 50: spex.v1.DeleteMatchingRequest
+	(*v1.SendTestNotificationRequest)(nil), // 51: spex.v1.SendTestNotificationRequest
+	(*v1.MigrateInstancesRequest)(nil),     // 52: spex.v1.MigrateInstancesRequest
+	(*v1.CountInstancesRequest)(nil),       // 53: spex.v1.CountInstancesRequest
+	(*v11.CountRecords)(nil),               // 54: spex.state.v1.CountRecords
+	(*v11.RefuseStep)(nil),                 // 55: spex.state.v1.RefuseStep
+	(*v1.MarkLostCommitsRequest)(nil),      // 56: spex.v1.MarkLostCommitsRequest
+	(*v11.StrayLosses)(nil),                // 57: spex.state.v1.StrayLosses
+	(*v1.DeviationInfo)(nil),               // 58: spex.v1.DeviationInfo
+	(*v11.ImpactRecord)(nil),               // 59: spex.state.v1.ImpactRecord
+	(*v1.AffectedInstance)(nil),            // 60: spex.v1.AffectedInstance
+	(*v12.Sender)(nil),                     // 61: spex.types.v1.Sender
+	(*v12.Specification)(nil),              // 62: spex.types.v1.Specification
+	(*v11.Tally)(nil),                      // 63: spex.state.v1.Tally
+	(*v1.TransitionRequest)(nil),           // 64: spex.v1.TransitionRequest
+	(*v1.TransitionResult)(nil),            // 65: spex.v1.TransitionResult
+	(*v11.Split)(nil),                      // 66: spex.state.v1.Split
+	(*v1.StepResponse)(nil),                // 67: spex.v1.StepResponse
+	(*v1.DeleteInstanceResponse)(nil),      // 68: spex.v1.DeleteInstanceResponse
+	(*v1.GetInstanceResponse)(nil),         // 69: spex.v1.GetInstanceResponse
+	(*v1.GetHistoryResponse)(nil),          // 70: spex.v1.GetHistoryResponse
+	(*v1.ListInstancesResponse)(nil),       // 71: spex.v1.ListInstancesResponse
+	(*v1.ListDeviationsResponse)(nil),      // 72: spex.v1.ListDeviationsResponse
+	(*v1.DeleteMatchingResponse)(nil),      // 73: spex.v1.DeleteMatchingResponse
+	(*v1.NotificationTest)(nil),            // 74: spex.v1.NotificationTest
+	(*v1.TrySpecificationResponse)(nil),    // 75: spex.v1.TrySpecificationResponse
+	(*v1.MigrateInstancesResponse)(nil),    // 76: spex.v1.MigrateInstancesResponse
+	(*v1.CountInstancesResponse)(nil),      // 77: spex.v1.CountInstancesResponse
+	(*v1.MarkLostCommitsResponse)(nil),     // 78: spex.v1.MarkLostCommitsResponse
+	(*v11.Command)(nil),                    // 79: spex.state.v1.Command
+	(*v12.ErrorDetail)(nil),                // 80: spex.types.v1.ErrorDetail
+	(*v11.Node)(nil),                       // 81: spex.state.v1.Node
+	(*v12.Space)(nil),                      // 82: spex.types.v1.Space
+	(*v12.Memory)(nil),                     // 83: spex.types.v1.Memory
+	(*v12.Notifications)(nil),              // 84: spex.types.v1.Notifications
+	(v12.ReportKind)(0),                    // 85: spex.types.v1.ReportKind
+	(*v1.Report)(nil),                      // 86: spex.v1.Report
+	(*v1.ReportGap)(nil),                   // 87: spex.v1.ReportGap
 }
 var file_spex_peer_v1_peer_proto_depIdxs = []int32{
 	1,  // 0: spex.peer.v1.ForwardRequest.target:type_name -> spex.peer.v1.Target
-	8,  // 1: spex.peer.v1.ForwardRequest.limits:type_name -> spex.peer.v1.SpecLimit
-	13, // 2: spex.peer.v1.ForwardRequest.slots:type_name -> spex.peer.v1.SlotSpan
-	42, // 3: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
-	11, // 4: spex.peer.v1.ForwardRequest.steps:type_name -> spex.peer.v1.StepBatch
-	43, // 5: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
-	44, // 6: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
-	45, // 7: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
-	46, // 8: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
-	47, // 9: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
-	48, // 10: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
-	49, // 11: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
-	30, // 12: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
-	9,  // 13: spex.peer.v1.ForwardRequest.models:type_name -> spex.peer.v1.ReadModelsRequest
-	50, // 14: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
-	7,  // 15: spex.peer.v1.ForwardRequest.trial:type_name -> spex.peer.v1.TrialRequest
-	51, // 16: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
-	52, // 17: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
-	53, // 18: spex.peer.v1.ForwardRequest.count_records:type_name -> spex.state.v1.CountRecords
-	3,  // 19: spex.peer.v1.ForwardRequest.probe:type_name -> spex.peer.v1.ProbeRequest
-	54, // 20: spex.peer.v1.ForwardRequest.missing_step:type_name -> spex.state.v1.RefuseStep
-	55, // 21: spex.peer.v1.ForwardRequest.lost_commits:type_name -> spex.v1.MarkLostCommitsRequest
-	56, // 22: spex.peer.v1.ProbeRequest.deviation:type_name -> spex.v1.DeviationInfo
-	57, // 23: spex.peer.v1.ProbeResponse.impacts:type_name -> spex.state.v1.ImpactRecord
-	58, // 24: spex.peer.v1.ProbeResponse.instances:type_name -> spex.v1.AffectedInstance
-	6,  // 25: spex.peer.v1.ProbeResponse.profiles:type_name -> spex.peer.v1.Profile
-	5,  // 26: spex.peer.v1.ProbeResponse.deviating_steps:type_name -> spex.peer.v1.DeviatingSteps
-	59, // 27: spex.peer.v1.Profile.sender:type_name -> spex.types.v1.Sender
-	40, // 28: spex.peer.v1.Profile.meta:type_name -> spex.peer.v1.Profile.MetaEntry
-	41, // 29: spex.peer.v1.Profile.data:type_name -> spex.peer.v1.Profile.DataEntry
-	60, // 30: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
-	61, // 31: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
-	62, // 32: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
-	63, // 33: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
-	64, // 34: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
-	65, // 35: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
-	12, // 36: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
-	66, // 37: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
-	67, // 38: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
-	68, // 39: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
-	69, // 40: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
-	70, // 41: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
-	71, // 42: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
-	31, // 43: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
-	10, // 44: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
-	72, // 45: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
-	73, // 46: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
-	74, // 47: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
-	75, // 48: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
-	4,  // 49: spex.peer.v1.ForwardResponse.probe:type_name -> spex.peer.v1.ProbeResponse
-	76, // 50: spex.peer.v1.ForwardResponse.lost_commits:type_name -> spex.v1.MarkLostCommitsResponse
-	1,  // 51: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
-	77, // 52: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
-	78, // 53: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
-	1,  // 54: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 55: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 56: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 57: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
-	79, // 58: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
-	1,  // 59: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
-	28, // 60: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
-	80, // 61: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
-	81, // 62: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
-	82, // 63: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
-	27, // 64: spex.peer.v1.StatusResponse.links:type_name -> spex.peer.v1.Links
-	29, // 65: spex.peer.v1.GroupStatus.laggards:type_name -> spex.peer.v1.Laggard
-	83, // 66: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
-	84, // 67: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
-	85, // 68: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
-	1,  // 69: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
-	0,  // 70: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
-	1,  // 71: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
-	36, // 72: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
-	36, // 73: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
-	36, // 74: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
-	37, // 75: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
-	1,  // 76: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
-	2,  // 77: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
-	15, // 78: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
-	17, // 79: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
-	19, // 80: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
-	21, // 81: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
-	23, // 82: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
-	25, // 83: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
-	32, // 84: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
-	34, // 85: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
-	38, // 86: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
-	14, // 87: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
-	16, // 88: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
-	18, // 89: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
-	20, // 90: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
-	22, // 91: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
-	24, // 92: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
-	26, // 93: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
-	33, // 94: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
-	35, // 95: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
-	39, // 96: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
-	87, // [87:97] is the sub-list for method output_type
-	77, // [77:87] is the sub-list for method input_type
-	77, // [77:77] is the sub-list for extension type_name
-	77, // [77:77] is the sub-list for extension extendee
-	0,  // [0:77] is the sub-list for field type_name
+	9,  // 1: spex.peer.v1.ForwardRequest.limits:type_name -> spex.peer.v1.SpecLimit
+	14, // 2: spex.peer.v1.ForwardRequest.slots:type_name -> spex.peer.v1.SlotSpan
+	43, // 3: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
+	12, // 4: spex.peer.v1.ForwardRequest.steps:type_name -> spex.peer.v1.StepBatch
+	44, // 5: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
+	45, // 6: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
+	46, // 7: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
+	47, // 8: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
+	48, // 9: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
+	49, // 10: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
+	50, // 11: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
+	31, // 12: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
+	10, // 13: spex.peer.v1.ForwardRequest.models:type_name -> spex.peer.v1.ReadModelsRequest
+	51, // 14: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
+	8,  // 15: spex.peer.v1.ForwardRequest.trial:type_name -> spex.peer.v1.TrialRequest
+	52, // 16: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
+	53, // 17: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
+	54, // 18: spex.peer.v1.ForwardRequest.count_records:type_name -> spex.state.v1.CountRecords
+	4,  // 19: spex.peer.v1.ForwardRequest.probe:type_name -> spex.peer.v1.ProbeRequest
+	55, // 20: spex.peer.v1.ForwardRequest.missing_step:type_name -> spex.state.v1.RefuseStep
+	56, // 21: spex.peer.v1.ForwardRequest.lost_commits:type_name -> spex.v1.MarkLostCommitsRequest
+	3,  // 22: spex.peer.v1.ForwardRequest.stray_losses:type_name -> spex.peer.v1.StrayLossesRequest
+	57, // 23: spex.peer.v1.StrayLossesRequest.parts:type_name -> spex.state.v1.StrayLosses
+	58, // 24: spex.peer.v1.ProbeRequest.deviation:type_name -> spex.v1.DeviationInfo
+	59, // 25: spex.peer.v1.ProbeResponse.impacts:type_name -> spex.state.v1.ImpactRecord
+	60, // 26: spex.peer.v1.ProbeResponse.instances:type_name -> spex.v1.AffectedInstance
+	7,  // 27: spex.peer.v1.ProbeResponse.profiles:type_name -> spex.peer.v1.Profile
+	6,  // 28: spex.peer.v1.ProbeResponse.deviating_steps:type_name -> spex.peer.v1.DeviatingSteps
+	61, // 29: spex.peer.v1.Profile.sender:type_name -> spex.types.v1.Sender
+	41, // 30: spex.peer.v1.Profile.meta:type_name -> spex.peer.v1.Profile.MetaEntry
+	42, // 31: spex.peer.v1.Profile.data:type_name -> spex.peer.v1.Profile.DataEntry
+	62, // 32: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
+	63, // 33: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
+	64, // 34: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
+	65, // 35: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
+	66, // 36: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
+	67, // 37: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
+	13, // 38: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
+	68, // 39: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
+	69, // 40: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
+	70, // 41: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
+	71, // 42: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
+	72, // 43: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
+	73, // 44: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
+	32, // 45: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
+	11, // 46: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
+	74, // 47: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
+	75, // 48: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
+	76, // 49: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
+	77, // 50: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
+	5,  // 51: spex.peer.v1.ForwardResponse.probe:type_name -> spex.peer.v1.ProbeResponse
+	78, // 52: spex.peer.v1.ForwardResponse.lost_commits:type_name -> spex.v1.MarkLostCommitsResponse
+	1,  // 53: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
+	79, // 54: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
+	80, // 55: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
+	1,  // 56: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 57: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 58: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 59: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
+	81, // 60: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
+	1,  // 61: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
+	29, // 62: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
+	82, // 63: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
+	83, // 64: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
+	84, // 65: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
+	28, // 66: spex.peer.v1.StatusResponse.links:type_name -> spex.peer.v1.Links
+	30, // 67: spex.peer.v1.GroupStatus.laggards:type_name -> spex.peer.v1.Laggard
+	85, // 68: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
+	86, // 69: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
+	87, // 70: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
+	1,  // 71: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
+	0,  // 72: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
+	1,  // 73: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
+	37, // 74: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
+	37, // 75: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
+	37, // 76: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
+	38, // 77: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
+	1,  // 78: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
+	2,  // 79: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
+	16, // 80: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
+	18, // 81: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
+	20, // 82: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
+	22, // 83: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
+	24, // 84: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
+	26, // 85: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
+	33, // 86: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
+	35, // 87: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
+	39, // 88: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
+	15, // 89: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
+	17, // 90: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
+	19, // 91: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
+	21, // 92: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
+	23, // 93: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
+	25, // 94: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
+	27, // 95: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
+	34, // 96: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
+	36, // 97: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
+	40, // 98: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
+	89, // [89:99] is the sub-list for method output_type
+	79, // [79:89] is the sub-list for method input_type
+	79, // [79:79] is the sub-list for extension type_name
+	79, // [79:79] is the sub-list for extension extendee
+	0,  // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_spex_peer_v1_peer_proto_init() }
@@ -4336,8 +4404,9 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardRequest_Probe)(nil),
 		(*ForwardRequest_MissingStep)(nil),
 		(*ForwardRequest_LostCommits)(nil),
+		(*ForwardRequest_StrayLosses)(nil),
 	}
-	file_spex_peer_v1_peer_proto_msgTypes[13].OneofWrappers = []any{
+	file_spex_peer_v1_peer_proto_msgTypes[14].OneofWrappers = []any{
 		(*ForwardResponse_Init)(nil),
 		(*ForwardResponse_Steps)(nil),
 		(*ForwardResponse_Delete)(nil),
@@ -4355,15 +4424,15 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardResponse_Probe)(nil),
 		(*ForwardResponse_LostCommits)(nil),
 	}
-	file_spex_peer_v1_peer_proto_msgTypes[25].OneofWrappers = []any{}
-	file_spex_peer_v1_peer_proto_msgTypes[29].OneofWrappers = []any{}
+	file_spex_peer_v1_peer_proto_msgTypes[26].OneofWrappers = []any{}
+	file_spex_peer_v1_peer_proto_msgTypes[30].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_peer_v1_peer_proto_rawDesc), len(file_spex_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   41,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -202,7 +202,7 @@ func (x Observation_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Observation_Mode.Descriptor instead.
 func (Observation_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20, 0}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22, 0}
 }
 
 // Entry is the data of one Raft log entry: a batch of commands.
@@ -307,6 +307,7 @@ type Command struct {
 	//	*Command_CountRecords
 	//	*Command_RefuseStep
 	//	*Command_MarkLostCommit
+	//	*Command_RecordStrayLosses
 	//	*Command_FormCluster
 	//	*Command_RegisterNode
 	//	*Command_MarkShardFormed
@@ -632,6 +633,15 @@ func (x *Command) GetMarkLostCommit() *MarkLostCommit {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_MarkLostCommit); ok {
 			return x.MarkLostCommit
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRecordStrayLosses() *StrayLosses {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RecordStrayLosses); ok {
+			return x.RecordStrayLosses
 		}
 	}
 	return nil
@@ -1058,6 +1068,10 @@ type Command_MarkLostCommit struct {
 	MarkLostCommit *MarkLostCommit `protobuf:"bytes,1400,opt,name=mark_lost_commit,json=markLostCommit,proto3,oneof"`
 }
 
+type Command_RecordStrayLosses struct {
+	RecordStrayLosses *StrayLosses `protobuf:"bytes,1500,opt,name=record_stray_losses,json=recordStrayLosses,proto3,oneof"`
+}
+
 type Command_FormCluster struct {
 	// For the catalog machine.
 	FormCluster *FormCluster `protobuf:"bytes,40,opt,name=form_cluster,json=formCluster,proto3,oneof"`
@@ -1249,6 +1263,8 @@ func (*Command_CountRecords) isCommand_Kind() {}
 func (*Command_RefuseStep) isCommand_Kind() {}
 
 func (*Command_MarkLostCommit) isCommand_Kind() {}
+
+func (*Command_RecordStrayLosses) isCommand_Kind() {}
 
 func (*Command_FormCluster) isCommand_Kind() {}
 
@@ -1463,6 +1479,190 @@ func (x *RefuseStep) GetTimeUnknown() bool {
 	return false
 }
 
+// StrayLosses are missing steps of one specification whose instances are unknown. As a command, it adds them to those that the shard
+// keeps, and is idempotent. From feature level 14 on.
+type StrayLosses struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Spec      string                 `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	List      []*StrayLoss           `protobuf:"bytes,3,rep,name=list,proto3" json:"list,omitempty"`
+	// In a command, in place of list: the instance with this id takes those of the shard's losses that could explain its faults.
+	Instance      string `protobuf:"bytes,4,opt,name=instance,proto3" json:"instance,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StrayLosses) Reset() {
+	*x = StrayLosses{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StrayLosses) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StrayLosses) ProtoMessage() {}
+
+func (x *StrayLosses) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StrayLosses.ProtoReflect.Descriptor instead.
+func (*StrayLosses) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *StrayLosses) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *StrayLosses) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *StrayLosses) GetList() []*StrayLoss {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
+func (x *StrayLosses) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
+type StrayLoss struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A hash by which the loss is recognised if it is told again, or 0 if several losses have become this one.
+	Id uint64 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	// See spex.v1.MissingStep.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Action string `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
+	// The steps happened between these times. from is 0 if it is unknown. Without until, the arrival of the command dates them.
+	From  int64 `protobuf:"varint,4,opt,name=from,proto3" json:"from,omitempty"`
+	Until int64 `protobuf:"varint,5,opt,name=until,proto3" json:"until,omitempty"`
+	// The most steps that are lost; 0 means any number.
+	Steps    uint32 `protobuf:"varint,6,opt,name=steps,proto3" json:"steps,omitempty"`
+	MayLower bool   `protobuf:"varint,7,opt,name=may_lower,json=mayLower,proto3" json:"may_lower,omitempty"`
+	// For a record of a source: its position, and spex.types.v1.Reading.again.
+	Position      *v1.Position `protobuf:"bytes,8,opt,name=position,proto3" json:"position,omitempty"`
+	Again         int64        `protobuf:"varint,9,opt,name=again,proto3" json:"again,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StrayLoss) Reset() {
+	*x = StrayLoss{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StrayLoss) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StrayLoss) ProtoMessage() {}
+
+func (x *StrayLoss) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StrayLoss.ProtoReflect.Descriptor instead.
+func (*StrayLoss) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *StrayLoss) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *StrayLoss) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *StrayLoss) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *StrayLoss) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *StrayLoss) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *StrayLoss) GetSteps() uint32 {
+	if x != nil {
+		return x.Steps
+	}
+	return 0
+}
+
+func (x *StrayLoss) GetMayLower() bool {
+	if x != nil {
+		return x.MayLower
+	}
+	return false
+}
+
+func (x *StrayLoss) GetPosition() *v1.Position {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+func (x *StrayLoss) GetAgain() int64 {
+	if x != nil {
+		return x.Again
+	}
+	return 0
+}
+
 // CountRecords adds to the ledger of a shard what has reached no shard. It is idempotent. From feature level 10 on.
 type CountRecords struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1473,7 +1673,7 @@ type CountRecords struct {
 
 func (x *CountRecords) Reset() {
 	*x = CountRecords{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	mi := &file_spex_state_v1_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1685,7 @@ func (x *CountRecords) String() string {
 func (*CountRecords) ProtoMessage() {}
 
 func (x *CountRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	mi := &file_spex_state_v1_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1698,7 @@ func (x *CountRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountRecords.ProtoReflect.Descriptor instead.
 func (*CountRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{4}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CountRecords) GetCounts() []*CountedRecords {
@@ -1531,7 +1731,7 @@ type CountedRecords struct {
 
 func (x *CountedRecords) Reset() {
 	*x = CountedRecords{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[5]
+	mi := &file_spex_state_v1_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1543,7 +1743,7 @@ func (x *CountedRecords) String() string {
 func (*CountedRecords) ProtoMessage() {}
 
 func (x *CountedRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[5]
+	mi := &file_spex_state_v1_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1556,7 +1756,7 @@ func (x *CountedRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountedRecords.ProtoReflect.Descriptor instead.
 func (*CountedRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{5}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CountedRecords) GetNamespace() string {
@@ -1641,7 +1841,7 @@ type RunCount struct {
 
 func (x *RunCount) Reset() {
 	*x = RunCount{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[6]
+	mi := &file_spex_state_v1_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1653,7 +1853,7 @@ func (x *RunCount) String() string {
 func (*RunCount) ProtoMessage() {}
 
 func (x *RunCount) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[6]
+	mi := &file_spex_state_v1_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1666,7 +1866,7 @@ func (x *RunCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunCount.ProtoReflect.Descriptor instead.
 func (*RunCount) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{6}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RunCount) GetRun() uint64 {
@@ -1726,7 +1926,7 @@ type Watermark struct {
 
 func (x *Watermark) Reset() {
 	*x = Watermark{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[7]
+	mi := &file_spex_state_v1_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1738,7 +1938,7 @@ func (x *Watermark) String() string {
 func (*Watermark) ProtoMessage() {}
 
 func (x *Watermark) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[7]
+	mi := &file_spex_state_v1_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1751,7 +1951,7 @@ func (x *Watermark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Watermark.ProtoReflect.Descriptor instead.
 func (*Watermark) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{7}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Watermark) GetNamespace() string {
@@ -1897,7 +2097,7 @@ type SourceMemo struct {
 
 func (x *SourceMemo) Reset() {
 	*x = SourceMemo{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[8]
+	mi := &file_spex_state_v1_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1909,7 +2109,7 @@ func (x *SourceMemo) String() string {
 func (*SourceMemo) ProtoMessage() {}
 
 func (x *SourceMemo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[8]
+	mi := &file_spex_state_v1_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1922,7 +2122,7 @@ func (x *SourceMemo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceMemo.ProtoReflect.Descriptor instead.
 func (*SourceMemo) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{8}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SourceMemo) GetNamespace() string {
@@ -1986,7 +2186,7 @@ type MarkDeviations struct {
 
 func (x *MarkDeviations) Reset() {
 	*x = MarkDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[9]
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1998,7 +2198,7 @@ func (x *MarkDeviations) String() string {
 func (*MarkDeviations) ProtoMessage() {}
 
 func (x *MarkDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[9]
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2011,7 +2211,7 @@ func (x *MarkDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDeviations.ProtoReflect.Descriptor instead.
 func (*MarkDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{9}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *MarkDeviations) GetDecisions() []*Decision {
@@ -2058,7 +2258,7 @@ type Decision struct {
 
 func (x *Decision) Reset() {
 	*x = Decision{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2270,7 @@ func (x *Decision) String() string {
 func (*Decision) ProtoMessage() {}
 
 func (x *Decision) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2283,7 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decision.ProtoReflect.Descriptor instead.
 func (*Decision) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Decision) GetNamespace() string {
@@ -2216,7 +2416,7 @@ type ReleaseRecord struct {
 
 func (x *ReleaseRecord) Reset() {
 	*x = ReleaseRecord{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2228,7 +2428,7 @@ func (x *ReleaseRecord) String() string {
 func (*ReleaseRecord) ProtoMessage() {}
 
 func (x *ReleaseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2241,7 +2441,7 @@ func (x *ReleaseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRecord.ProtoReflect.Descriptor instead.
 func (*ReleaseRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReleaseRecord) GetRelease() string {
@@ -2294,7 +2494,7 @@ type MigrateInstances struct {
 
 func (x *MigrateInstances) Reset() {
 	*x = MigrateInstances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2306,7 +2506,7 @@ func (x *MigrateInstances) String() string {
 func (*MigrateInstances) ProtoMessage() {}
 
 func (x *MigrateInstances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2319,7 +2519,7 @@ func (x *MigrateInstances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateInstances.ProtoReflect.Descriptor instead.
 func (*MigrateInstances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *MigrateInstances) GetSpec() *SpecKey {
@@ -2361,7 +2561,7 @@ type MigratedInstance struct {
 
 func (x *MigratedInstance) Reset() {
 	*x = MigratedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2373,7 +2573,7 @@ func (x *MigratedInstance) String() string {
 func (*MigratedInstance) ProtoMessage() {}
 
 func (x *MigratedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2386,7 +2586,7 @@ func (x *MigratedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigratedInstance.ProtoReflect.Descriptor instead.
 func (*MigratedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *MigratedInstance) GetId() string {
@@ -2415,7 +2615,7 @@ type Lead struct {
 
 func (x *Lead) Reset() {
 	*x = Lead{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2427,7 +2627,7 @@ func (x *Lead) String() string {
 func (*Lead) ProtoMessage() {}
 
 func (x *Lead) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2440,7 +2640,7 @@ func (x *Lead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lead.ProtoReflect.Descriptor instead.
 func (*Lead) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Lead) GetTerm() uint64 {
@@ -2472,7 +2672,7 @@ type StageChunk struct {
 
 func (x *StageChunk) Reset() {
 	*x = StageChunk{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2484,7 +2684,7 @@ func (x *StageChunk) String() string {
 func (*StageChunk) ProtoMessage() {}
 
 func (x *StageChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2497,7 +2697,7 @@ func (x *StageChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageChunk.ProtoReflect.Descriptor instead.
 func (*StageChunk) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *StageChunk) GetUploadId() []byte {
@@ -2542,7 +2742,7 @@ type Payload struct {
 
 func (x *Payload) Reset() {
 	*x = Payload{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2554,7 +2754,7 @@ func (x *Payload) String() string {
 func (*Payload) ProtoMessage() {}
 
 func (x *Payload) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2567,7 +2767,7 @@ func (x *Payload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Payload.ProtoReflect.Descriptor instead.
 func (*Payload) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Payload) GetSource() isPayload_Source {
@@ -2622,7 +2822,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2634,7 +2834,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2647,7 +2847,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Key) GetNamespace() string {
@@ -2683,14 +2883,16 @@ type InitInstance struct {
 	// See spex.v1.TransitionRequest. From feature level 10 on.
 	DoubtMillis uint32 `protobuf:"varint,501,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
 	// As provenance.Stamp encodes it. From feature level 10 on.
-	Stamp         string `protobuf:"bytes,1000,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	Stamp string `protobuf:"bytes,1000,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	// The only specifications that the caller may write; none means all. From feature level 14 on.
+	Specs         []string `protobuf:"bytes,1500,rep,name=specs,proto3" json:"specs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InitInstance) Reset() {
 	*x = InitInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2702,7 +2904,7 @@ func (x *InitInstance) String() string {
 func (*InitInstance) ProtoMessage() {}
 
 func (x *InitInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2715,7 +2917,7 @@ func (x *InitInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitInstance.ProtoReflect.Descriptor instead.
 func (*InitInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *InitInstance) GetKey() *Key {
@@ -2795,6 +2997,13 @@ func (x *InitInstance) GetStamp() string {
 	return ""
 }
 
+func (x *InitInstance) GetSpecs() []string {
+	if x != nil {
+		return x.Specs
+	}
+	return nil
+}
+
 type Step struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Key       *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -2833,7 +3042,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +3054,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +3067,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Step) GetKey() *Key {
@@ -3012,7 +3221,7 @@ type Observation struct {
 
 func (x *Observation) Reset() {
 	*x = Observation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3024,7 +3233,7 @@ func (x *Observation) String() string {
 func (*Observation) ProtoMessage() {}
 
 func (x *Observation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3037,7 +3246,7 @@ func (x *Observation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observation.ProtoReflect.Descriptor instead.
 func (*Observation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Observation) GetMode() Observation_Mode {
@@ -3167,7 +3376,7 @@ type PastPart struct {
 
 func (x *PastPart) Reset() {
 	*x = PastPart{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3388,7 @@ func (x *PastPart) String() string {
 func (*PastPart) ProtoMessage() {}
 
 func (x *PastPart) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3401,7 @@ func (x *PastPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastPart.ProtoReflect.Descriptor instead.
 func (*PastPart) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PastPart) GetActions() []string {
@@ -3252,7 +3461,7 @@ type PastRow struct {
 
 func (x *PastRow) Reset() {
 	*x = PastRow{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3264,7 +3473,7 @@ func (x *PastRow) String() string {
 func (*PastRow) ProtoMessage() {}
 
 func (x *PastRow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3277,7 +3486,7 @@ func (x *PastRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastRow.ProtoReflect.Descriptor instead.
 func (*PastRow) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PastRow) GetAction() string {
@@ -3319,7 +3528,7 @@ type EndHold struct {
 
 func (x *EndHold) Reset() {
 	*x = EndHold{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3540,7 @@ func (x *EndHold) String() string {
 func (*EndHold) ProtoMessage() {}
 
 func (x *EndHold) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3553,7 @@ func (x *EndHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHold.ProtoReflect.Descriptor instead.
 func (*EndHold) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *EndHold) GetKey() *Key {
@@ -3375,7 +3584,7 @@ type MockInstance struct {
 
 func (x *MockInstance) Reset() {
 	*x = MockInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3387,7 +3596,7 @@ func (x *MockInstance) String() string {
 func (*MockInstance) ProtoMessage() {}
 
 func (x *MockInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3400,7 +3609,7 @@ func (x *MockInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MockInstance.ProtoReflect.Descriptor instead.
 func (*MockInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MockInstance) GetKey() *Key {
@@ -3471,7 +3680,7 @@ type StepRef struct {
 
 func (x *StepRef) Reset() {
 	*x = StepRef{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3483,7 +3692,7 @@ func (x *StepRef) String() string {
 func (*StepRef) ProtoMessage() {}
 
 func (x *StepRef) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3496,7 +3705,7 @@ func (x *StepRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRef.ProtoReflect.Descriptor instead.
 func (*StepRef) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *StepRef) GetKey() *Key {
@@ -3530,7 +3739,7 @@ type RecordVerdict struct {
 
 func (x *RecordVerdict) Reset() {
 	*x = RecordVerdict{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3542,7 +3751,7 @@ func (x *RecordVerdict) String() string {
 func (*RecordVerdict) ProtoMessage() {}
 
 func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3555,7 +3764,7 @@ func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerdict.ProtoReflect.Descriptor instead.
 func (*RecordVerdict) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RecordVerdict) GetStep() *StepRef {
@@ -3586,7 +3795,7 @@ type FireTimeout struct {
 
 func (x *FireTimeout) Reset() {
 	*x = FireTimeout{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3598,7 +3807,7 @@ func (x *FireTimeout) String() string {
 func (*FireTimeout) ProtoMessage() {}
 
 func (x *FireTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3611,7 +3820,7 @@ func (x *FireTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimeout.ProtoReflect.Descriptor instead.
 func (*FireTimeout) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FireTimeout) GetStep() *StepRef {
@@ -3640,7 +3849,7 @@ type PruneInstance struct {
 
 func (x *PruneInstance) Reset() {
 	*x = PruneInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3652,7 +3861,7 @@ func (x *PruneInstance) String() string {
 func (*PruneInstance) ProtoMessage() {}
 
 func (x *PruneInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3665,7 +3874,7 @@ func (x *PruneInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneInstance.ProtoReflect.Descriptor instead.
 func (*PruneInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PruneInstance) GetStep() *StepRef {
@@ -3691,7 +3900,7 @@ type DeleteInstance struct {
 
 func (x *DeleteInstance) Reset() {
 	*x = DeleteInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +3912,7 @@ func (x *DeleteInstance) String() string {
 func (*DeleteInstance) ProtoMessage() {}
 
 func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,7 +3925,7 @@ func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstance.ProtoReflect.Descriptor instead.
 func (*DeleteInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteInstance) GetKey() *Key {
@@ -3766,7 +3975,7 @@ type SpecKey struct {
 
 func (x *SpecKey) Reset() {
 	*x = SpecKey{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3778,7 +3987,7 @@ func (x *SpecKey) String() string {
 func (*SpecKey) ProtoMessage() {}
 
 func (x *SpecKey) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3791,7 +4000,7 @@ func (x *SpecKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecKey.ProtoReflect.Descriptor instead.
 func (*SpecKey) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SpecKey) GetNamespace() string {
@@ -3829,7 +4038,7 @@ type VersionedTransition struct {
 
 func (x *VersionedTransition) Reset() {
 	*x = VersionedTransition{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3841,7 +4050,7 @@ func (x *VersionedTransition) String() string {
 func (*VersionedTransition) ProtoMessage() {}
 
 func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3854,7 +4063,7 @@ func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedTransition.ProtoReflect.Descriptor instead.
 func (*VersionedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *VersionedTransition) GetTransition() *v1.Transition {
@@ -3896,7 +4105,7 @@ type ModelContent struct {
 
 func (x *ModelContent) Reset() {
 	*x = ModelContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3908,7 +4117,7 @@ func (x *ModelContent) String() string {
 func (*ModelContent) ProtoMessage() {}
 
 func (x *ModelContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3921,7 +4130,7 @@ func (x *ModelContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelContent.ProtoReflect.Descriptor instead.
 func (*ModelContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ModelContent) GetVersion() uint64 {
@@ -3977,7 +4186,7 @@ type SpecificationContent struct {
 
 func (x *SpecificationContent) Reset() {
 	*x = SpecificationContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3989,7 +4198,7 @@ func (x *SpecificationContent) String() string {
 func (*SpecificationContent) ProtoMessage() {}
 
 func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4002,7 +4211,7 @@ func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationContent.ProtoReflect.Descriptor instead.
 func (*SpecificationContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SpecificationContent) GetSpecification() *v1.Specification {
@@ -4054,7 +4263,7 @@ type EndedRollout struct {
 
 func (x *EndedRollout) Reset() {
 	*x = EndedRollout{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4066,7 +4275,7 @@ func (x *EndedRollout) String() string {
 func (*EndedRollout) ProtoMessage() {}
 
 func (x *EndedRollout) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4079,7 +4288,7 @@ func (x *EndedRollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedRollout.ProtoReflect.Descriptor instead.
 func (*EndedRollout) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *EndedRollout) GetBridge() *v1.Specification {
@@ -4118,7 +4327,7 @@ type FrontierTable struct {
 
 func (x *FrontierTable) Reset() {
 	*x = FrontierTable{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4130,7 +4339,7 @@ func (x *FrontierTable) String() string {
 func (*FrontierTable) ProtoMessage() {}
 
 func (x *FrontierTable) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4143,7 +4352,7 @@ func (x *FrontierTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierTable.ProtoReflect.Descriptor instead.
 func (*FrontierTable) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *FrontierTable) GetActions() []string {
@@ -4180,7 +4389,7 @@ type FrontierPlace struct {
 
 func (x *FrontierPlace) Reset() {
 	*x = FrontierPlace{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4192,7 +4401,7 @@ func (x *FrontierPlace) String() string {
 func (*FrontierPlace) ProtoMessage() {}
 
 func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4205,7 +4414,7 @@ func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierPlace.ProtoReflect.Descriptor instead.
 func (*FrontierPlace) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FrontierPlace) GetActions() []uint32 {
@@ -4239,7 +4448,7 @@ type InstallSpecification struct {
 
 func (x *InstallSpecification) Reset() {
 	*x = InstallSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4251,7 +4460,7 @@ func (x *InstallSpecification) String() string {
 func (*InstallSpecification) ProtoMessage() {}
 
 func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4264,7 +4473,7 @@ func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSpecification.ProtoReflect.Descriptor instead.
 func (*InstallSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *InstallSpecification) GetSpec() *SpecKey {
@@ -4307,7 +4516,7 @@ type ExtendModel struct {
 
 func (x *ExtendModel) Reset() {
 	*x = ExtendModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4319,7 +4528,7 @@ func (x *ExtendModel) String() string {
 func (*ExtendModel) ProtoMessage() {}
 
 func (x *ExtendModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4332,7 +4541,7 @@ func (x *ExtendModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendModel.ProtoReflect.Descriptor instead.
 func (*ExtendModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ExtendModel) GetSpec() *SpecKey {
@@ -4364,7 +4573,7 @@ type SetModelMode struct {
 
 func (x *SetModelMode) Reset() {
 	*x = SetModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4376,7 +4585,7 @@ func (x *SetModelMode) String() string {
 func (*SetModelMode) ProtoMessage() {}
 
 func (x *SetModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4389,7 +4598,7 @@ func (x *SetModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModelMode.ProtoReflect.Descriptor instead.
 func (*SetModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SetModelMode) GetSpec() *SpecKey {
@@ -4433,7 +4642,7 @@ type SetRetention struct {
 
 func (x *SetRetention) Reset() {
 	*x = SetRetention{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4445,7 +4654,7 @@ func (x *SetRetention) String() string {
 func (*SetRetention) ProtoMessage() {}
 
 func (x *SetRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4458,7 +4667,7 @@ func (x *SetRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetention.ProtoReflect.Descriptor instead.
 func (*SetRetention) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetRetention) GetReports() uint64 {
@@ -4497,7 +4706,7 @@ type DropSpecification struct {
 
 func (x *DropSpecification) Reset() {
 	*x = DropSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4509,7 +4718,7 @@ func (x *DropSpecification) String() string {
 func (*DropSpecification) ProtoMessage() {}
 
 func (x *DropSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4522,7 +4731,7 @@ func (x *DropSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropSpecification.ProtoReflect.Descriptor instead.
 func (*DropSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DropSpecification) GetSpec() *SpecKey {
@@ -4549,7 +4758,7 @@ type AcknowledgeOutbox struct {
 
 func (x *AcknowledgeOutbox) Reset() {
 	*x = AcknowledgeOutbox{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4561,7 +4770,7 @@ func (x *AcknowledgeOutbox) String() string {
 func (*AcknowledgeOutbox) ProtoMessage() {}
 
 func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4574,7 +4783,7 @@ func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOutbox.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOutbox) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AcknowledgeOutbox) GetThrough() uint64 {
@@ -4598,7 +4807,7 @@ type OutboxItem struct {
 
 func (x *OutboxItem) Reset() {
 	*x = OutboxItem{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4610,7 +4819,7 @@ func (x *OutboxItem) String() string {
 func (*OutboxItem) ProtoMessage() {}
 
 func (x *OutboxItem) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4623,7 +4832,7 @@ func (x *OutboxItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxItem.ProtoReflect.Descriptor instead.
 func (*OutboxItem) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *OutboxItem) GetId() uint64 {
@@ -4668,7 +4877,7 @@ type Deviation struct {
 
 func (x *Deviation) Reset() {
 	*x = Deviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4680,7 +4889,7 @@ func (x *Deviation) String() string {
 func (*Deviation) ProtoMessage() {}
 
 func (x *Deviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4693,7 +4902,7 @@ func (x *Deviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deviation.ProtoReflect.Descriptor instead.
 func (*Deviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Deviation) GetVerdict() v1.Verdict {
@@ -4759,7 +4968,7 @@ type FormCluster struct {
 
 func (x *FormCluster) Reset() {
 	*x = FormCluster{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4771,7 +4980,7 @@ func (x *FormCluster) String() string {
 func (*FormCluster) ProtoMessage() {}
 
 func (x *FormCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4784,7 +4993,7 @@ func (x *FormCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormCluster.ProtoReflect.Descriptor instead.
 func (*FormCluster) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *FormCluster) GetClusterId() string {
@@ -4883,7 +5092,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4895,7 +5104,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4908,7 +5117,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Settings) GetReportRetention() uint64 {
@@ -4976,7 +5185,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4988,7 +5197,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5001,7 +5210,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ChangeSettings) GetReportRetention() uint64 {
@@ -5064,7 +5273,7 @@ type RetireSpecification struct {
 
 func (x *RetireSpecification) Reset() {
 	*x = RetireSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5076,7 +5285,7 @@ func (x *RetireSpecification) String() string {
 func (*RetireSpecification) ProtoMessage() {}
 
 func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5089,7 +5298,7 @@ func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireSpecification.ProtoReflect.Descriptor instead.
 func (*RetireSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RetireSpecification) GetSpec() *SpecKey {
@@ -5111,7 +5320,7 @@ type SlotRange struct {
 
 func (x *SlotRange) Reset() {
 	*x = SlotRange{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5123,7 +5332,7 @@ func (x *SlotRange) String() string {
 func (*SlotRange) ProtoMessage() {}
 
 func (x *SlotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5136,7 +5345,7 @@ func (x *SlotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotRange.ProtoReflect.Descriptor instead.
 func (*SlotRange) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SlotRange) GetFirst() uint32 {
@@ -5176,7 +5385,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5188,7 +5397,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5201,7 +5410,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Node) GetId() string {
@@ -5265,7 +5474,7 @@ type ShardPlacement struct {
 
 func (x *ShardPlacement) Reset() {
 	*x = ShardPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5277,7 +5486,7 @@ func (x *ShardPlacement) String() string {
 func (*ShardPlacement) ProtoMessage() {}
 
 func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5290,7 +5499,7 @@ func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardPlacement.ProtoReflect.Descriptor instead.
 func (*ShardPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ShardPlacement) GetShard() uint32 {
@@ -5323,7 +5532,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5335,7 +5544,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5348,7 +5557,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RegisterNode) GetNode() *Node {
@@ -5367,7 +5576,7 @@ type MarkShardFormed struct {
 
 func (x *MarkShardFormed) Reset() {
 	*x = MarkShardFormed{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5379,7 +5588,7 @@ func (x *MarkShardFormed) String() string {
 func (*MarkShardFormed) ProtoMessage() {}
 
 func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5392,7 +5601,7 @@ func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkShardFormed.ProtoReflect.Descriptor instead.
 func (*MarkShardFormed) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *MarkShardFormed) GetShard() uint32 {
@@ -5413,7 +5622,7 @@ type SetNodeState struct {
 
 func (x *SetNodeState) Reset() {
 	*x = SetNodeState{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5425,7 +5634,7 @@ func (x *SetNodeState) String() string {
 func (*SetNodeState) ProtoMessage() {}
 
 func (x *SetNodeState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5438,7 +5647,7 @@ func (x *SetNodeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeState.ProtoReflect.Descriptor instead.
 func (*SetNodeState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SetNodeState) GetNode() string {
@@ -5466,7 +5675,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5478,7 +5687,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5491,7 +5700,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ForgetNode) GetNode() string {
@@ -5512,7 +5721,7 @@ type PlaceReplica struct {
 
 func (x *PlaceReplica) Reset() {
 	*x = PlaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5524,7 +5733,7 @@ func (x *PlaceReplica) String() string {
 func (*PlaceReplica) ProtoMessage() {}
 
 func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5537,7 +5746,7 @@ func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplica.ProtoReflect.Descriptor instead.
 func (*PlaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PlaceReplica) GetShard() uint32 {
@@ -5566,7 +5775,7 @@ type UnplaceReplica struct {
 
 func (x *UnplaceReplica) Reset() {
 	*x = UnplaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5578,7 +5787,7 @@ func (x *UnplaceReplica) String() string {
 func (*UnplaceReplica) ProtoMessage() {}
 
 func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5591,7 +5800,7 @@ func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnplaceReplica.ProtoReflect.Descriptor instead.
 func (*UnplaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *UnplaceReplica) GetShard() uint32 {
@@ -5622,7 +5831,7 @@ type SetPlacement struct {
 
 func (x *SetPlacement) Reset() {
 	*x = SetPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5634,7 +5843,7 @@ func (x *SetPlacement) String() string {
 func (*SetPlacement) ProtoMessage() {}
 
 func (x *SetPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5647,7 +5856,7 @@ func (x *SetPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
 func (*SetPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SetPlacement) GetPaused() bool {
@@ -5683,7 +5892,7 @@ type ApplySpecification struct {
 
 func (x *ApplySpecification) Reset() {
 	*x = ApplySpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5695,7 +5904,7 @@ func (x *ApplySpecification) String() string {
 func (*ApplySpecification) ProtoMessage() {}
 
 func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5708,7 +5917,7 @@ func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecification.ProtoReflect.Descriptor instead.
 func (*ApplySpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ApplySpecification) GetNamespace() string {
@@ -5743,7 +5952,7 @@ type RaiseFeatureLevel struct {
 
 func (x *RaiseFeatureLevel) Reset() {
 	*x = RaiseFeatureLevel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5755,7 +5964,7 @@ func (x *RaiseFeatureLevel) String() string {
 func (*RaiseFeatureLevel) ProtoMessage() {}
 
 func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5768,7 +5977,7 @@ func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevel.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RaiseFeatureLevel) GetLevel() uint32 {
@@ -5793,7 +6002,7 @@ type IntroduceSpecification struct {
 
 func (x *IntroduceSpecification) Reset() {
 	*x = IntroduceSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5805,7 +6014,7 @@ func (x *IntroduceSpecification) String() string {
 func (*IntroduceSpecification) ProtoMessage() {}
 
 func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5818,7 +6027,7 @@ func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntroduceSpecification.ProtoReflect.Descriptor instead.
 func (*IntroduceSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *IntroduceSpecification) GetNamespace() string {
@@ -5857,7 +6066,7 @@ type Introduction struct {
 
 func (x *Introduction) Reset() {
 	*x = Introduction{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5869,7 +6078,7 @@ func (x *Introduction) String() string {
 func (*Introduction) ProtoMessage() {}
 
 func (x *Introduction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5882,7 +6091,7 @@ func (x *Introduction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Introduction.ProtoReflect.Descriptor instead.
 func (*Introduction) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Introduction) GetSpecification() *v1.Specification {
@@ -5923,7 +6132,7 @@ type DeleteSpecification struct {
 
 func (x *DeleteSpecification) Reset() {
 	*x = DeleteSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5935,7 +6144,7 @@ func (x *DeleteSpecification) String() string {
 func (*DeleteSpecification) ProtoMessage() {}
 
 func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5948,7 +6157,7 @@ func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecification.ProtoReflect.Descriptor instead.
 func (*DeleteSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeleteSpecification) GetNamespace() string {
@@ -5978,7 +6187,7 @@ type ImportModel struct {
 
 func (x *ImportModel) Reset() {
 	*x = ImportModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5990,7 +6199,7 @@ func (x *ImportModel) String() string {
 func (*ImportModel) ProtoMessage() {}
 
 func (x *ImportModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6003,7 +6212,7 @@ func (x *ImportModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModel.ProtoReflect.Descriptor instead.
 func (*ImportModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ImportModel) GetNamespace() string {
@@ -6047,7 +6256,7 @@ type ModelImport struct {
 
 func (x *ModelImport) Reset() {
 	*x = ModelImport{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6059,7 +6268,7 @@ func (x *ModelImport) String() string {
 func (*ModelImport) ProtoMessage() {}
 
 func (x *ModelImport) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6072,7 +6281,7 @@ func (x *ModelImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelImport.ProtoReflect.Descriptor instead.
 func (*ModelImport) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ModelImport) GetTransitions() []*v1.Transition {
@@ -6143,7 +6352,7 @@ type AcceptDeviations struct {
 
 func (x *AcceptDeviations) Reset() {
 	*x = AcceptDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6155,7 +6364,7 @@ func (x *AcceptDeviations) String() string {
 func (*AcceptDeviations) ProtoMessage() {}
 
 func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6168,7 +6377,7 @@ func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviations.ProtoReflect.Descriptor instead.
 func (*AcceptDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *AcceptDeviations) GetSpec() *SpecKey {
@@ -6227,7 +6436,7 @@ type RejectDeviations struct {
 
 func (x *RejectDeviations) Reset() {
 	*x = RejectDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6239,7 +6448,7 @@ func (x *RejectDeviations) String() string {
 func (*RejectDeviations) ProtoMessage() {}
 
 func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6252,7 +6461,7 @@ func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviations.ProtoReflect.Descriptor instead.
 func (*RejectDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RejectDeviations) GetSpec() *SpecKey {
@@ -6294,7 +6503,7 @@ type WithdrawAcceptances struct {
 
 func (x *WithdrawAcceptances) Reset() {
 	*x = WithdrawAcceptances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6306,7 +6515,7 @@ func (x *WithdrawAcceptances) String() string {
 func (*WithdrawAcceptances) ProtoMessage() {}
 
 func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6319,7 +6528,7 @@ func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawAcceptances.ProtoReflect.Descriptor instead.
 func (*WithdrawAcceptances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *WithdrawAcceptances) GetSpec() *SpecKey {
@@ -6347,7 +6556,7 @@ type ChangeModelMode struct {
 
 func (x *ChangeModelMode) Reset() {
 	*x = ChangeModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6359,7 +6568,7 @@ func (x *ChangeModelMode) String() string {
 func (*ChangeModelMode) ProtoMessage() {}
 
 func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6372,7 +6581,7 @@ func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeModelMode.ProtoReflect.Descriptor instead.
 func (*ChangeModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ChangeModelMode) GetSpec() *SpecKey {
@@ -6423,7 +6632,7 @@ type FinishSeal struct {
 
 func (x *FinishSeal) Reset() {
 	*x = FinishSeal{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6435,7 +6644,7 @@ func (x *FinishSeal) String() string {
 func (*FinishSeal) ProtoMessage() {}
 
 func (x *FinishSeal) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6448,7 +6657,7 @@ func (x *FinishSeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSeal.ProtoReflect.Descriptor instead.
 func (*FinishSeal) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *FinishSeal) GetSpec() *SpecKey {
@@ -6488,7 +6697,7 @@ type ReportShard struct {
 
 func (x *ReportShard) Reset() {
 	*x = ReportShard{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6500,7 +6709,7 @@ func (x *ReportShard) String() string {
 func (*ReportShard) ProtoMessage() {}
 
 func (x *ReportShard) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6513,7 +6722,7 @@ func (x *ReportShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShard.ProtoReflect.Descriptor instead.
 func (*ReportShard) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReportShard) GetShard() uint32 {
@@ -6563,7 +6772,7 @@ type ModelAcknowledgement struct {
 
 func (x *ModelAcknowledgement) Reset() {
 	*x = ModelAcknowledgement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6575,7 +6784,7 @@ func (x *ModelAcknowledgement) String() string {
 func (*ModelAcknowledgement) ProtoMessage() {}
 
 func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6588,7 +6797,7 @@ func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelAcknowledgement.ProtoReflect.Descriptor instead.
 func (*ModelAcknowledgement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ModelAcknowledgement) GetSpec() *SpecKey {
@@ -6619,7 +6828,7 @@ type JudgeDeviation struct {
 
 func (x *JudgeDeviation) Reset() {
 	*x = JudgeDeviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6631,7 +6840,7 @@ func (x *JudgeDeviation) String() string {
 func (*JudgeDeviation) ProtoMessage() {}
 
 func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6644,7 +6853,7 @@ func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeDeviation.ProtoReflect.Descriptor instead.
 func (*JudgeDeviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *JudgeDeviation) GetSpec() *SpecKey {
@@ -6687,7 +6896,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[74]
+	mi := &file_spex_state_v1_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6699,7 +6908,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[74]
+	mi := &file_spex_state_v1_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6712,7 +6921,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{74}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Token) GetId() string {
@@ -6774,7 +6983,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[75]
+	mi := &file_spex_state_v1_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6786,7 +6995,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[75]
+	mi := &file_spex_state_v1_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6799,7 +7008,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{75}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *PutToken) GetToken() *Token {
@@ -6818,7 +7027,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[76]
+	mi := &file_spex_state_v1_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6830,7 +7039,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[76]
+	mi := &file_spex_state_v1_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6843,7 +7052,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{76}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -6869,7 +7078,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[77]
+	mi := &file_spex_state_v1_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6881,7 +7090,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[77]
+	mi := &file_spex_state_v1_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6894,7 +7103,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{77}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Change) GetTime() int64 {
@@ -6975,7 +7184,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[78]
+	mi := &file_spex_state_v1_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6987,7 +7196,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[78]
+	mi := &file_spex_state_v1_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7000,7 +7209,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{78}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Restore) GetRevision() uint64 {
@@ -7085,7 +7294,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[79]
+	mi := &file_spex_state_v1_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7097,7 +7306,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[79]
+	mi := &file_spex_state_v1_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7110,7 +7319,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{79}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Recover) GetId() int64 {
@@ -7132,7 +7341,7 @@ type EndRestore struct {
 
 func (x *EndRestore) Reset() {
 	*x = EndRestore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[80]
+	mi := &file_spex_state_v1_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7144,7 +7353,7 @@ func (x *EndRestore) String() string {
 func (*EndRestore) ProtoMessage() {}
 
 func (x *EndRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[80]
+	mi := &file_spex_state_v1_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7157,7 +7366,7 @@ func (x *EndRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndRestore.ProtoReflect.Descriptor instead.
 func (*EndRestore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{80}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *EndRestore) GetRevision() uint64 {
@@ -7187,7 +7396,7 @@ type RestoreRecords struct {
 
 func (x *RestoreRecords) Reset() {
 	*x = RestoreRecords{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[81]
+	mi := &file_spex_state_v1_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7199,7 +7408,7 @@ func (x *RestoreRecords) String() string {
 func (*RestoreRecords) ProtoMessage() {}
 
 func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[81]
+	mi := &file_spex_state_v1_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7212,7 +7421,7 @@ func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRecords.ProtoReflect.Descriptor instead.
 func (*RestoreRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{81}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RestoreRecords) GetRevision() uint64 {
@@ -7242,7 +7451,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[82]
+	mi := &file_spex_state_v1_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7254,7 +7463,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[82]
+	mi := &file_spex_state_v1_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7267,7 +7476,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{82}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Backup) GetTimeUnixNano() int64 {
@@ -7305,7 +7514,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[83]
+	mi := &file_spex_state_v1_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7317,7 +7526,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[83]
+	mi := &file_spex_state_v1_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7330,7 +7539,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{83}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Note) GetName() string {
@@ -7370,7 +7579,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[84]
+	mi := &file_spex_state_v1_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7382,7 +7591,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[84]
+	mi := &file_spex_state_v1_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7395,7 +7604,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{84}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Erasure) GetNumber() uint64 {
@@ -7437,7 +7646,7 @@ type ErasedInstance struct {
 
 func (x *ErasedInstance) Reset() {
 	*x = ErasedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[85]
+	mi := &file_spex_state_v1_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7449,7 +7658,7 @@ func (x *ErasedInstance) String() string {
 func (*ErasedInstance) ProtoMessage() {}
 
 func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[85]
+	mi := &file_spex_state_v1_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7462,7 +7671,7 @@ func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedInstance.ProtoReflect.Descriptor instead.
 func (*ErasedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{85}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ErasedInstance) GetId() string {
@@ -7489,7 +7698,7 @@ type SetShards struct {
 
 func (x *SetShards) Reset() {
 	*x = SetShards{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[86]
+	mi := &file_spex_state_v1_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7501,7 +7710,7 @@ func (x *SetShards) String() string {
 func (*SetShards) ProtoMessage() {}
 
 func (x *SetShards) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[86]
+	mi := &file_spex_state_v1_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7514,7 +7723,7 @@ func (x *SetShards) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetShards.ProtoReflect.Descriptor instead.
 func (*SetShards) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{86}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *SetShards) GetShards() uint32 {
@@ -7546,7 +7755,7 @@ type Split struct {
 
 func (x *Split) Reset() {
 	*x = Split{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[87]
+	mi := &file_spex_state_v1_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7558,7 +7767,7 @@ func (x *Split) String() string {
 func (*Split) ProtoMessage() {}
 
 func (x *Split) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[87]
+	mi := &file_spex_state_v1_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7571,7 +7780,7 @@ func (x *Split) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Split.ProtoReflect.Descriptor instead.
 func (*Split) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{87}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Split) GetParent() uint32 {
@@ -7645,7 +7854,7 @@ type MarkLostCommit struct {
 
 func (x *MarkLostCommit) Reset() {
 	*x = MarkLostCommit{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[88]
+	mi := &file_spex_state_v1_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7657,7 +7866,7 @@ func (x *MarkLostCommit) String() string {
 func (*MarkLostCommit) ProtoMessage() {}
 
 func (x *MarkLostCommit) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[88]
+	mi := &file_spex_state_v1_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7670,7 +7879,7 @@ func (x *MarkLostCommit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkLostCommit.ProtoReflect.Descriptor instead.
 func (*MarkLostCommit) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{88}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *MarkLostCommit) GetKey() *Key {
@@ -7709,7 +7918,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05Entry\x12#\n" +
 	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x122\n" +
-	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xbb!\n" +
+	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\x8a\"\n" +
 	"\aCommand\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x19\n" +
 	"\aaddress\x18\xc8\x01 \x01(\tR\aaddress\x12\x12\n" +
@@ -7745,7 +7954,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\vrefuse_step\x18\xe9\a \x01(\v2\x19.spex.state.v1.RefuseStepH\x00R\n" +
 	"refuseStep\x12J\n" +
 	"\x10mark_lost_commit\x18\xf8\n" +
-	" \x01(\v2\x1d.spex.state.v1.MarkLostCommitH\x00R\x0emarkLostCommit\x12?\n" +
+	" \x01(\v2\x1d.spex.state.v1.MarkLostCommitH\x00R\x0emarkLostCommit\x12M\n" +
+	"\x13record_stray_losses\x18\xdc\v \x01(\v2\x1a.spex.state.v1.StrayLossesH\x00R\x11recordStrayLosses\x12?\n" +
 	"\fform_cluster\x18( \x01(\v2\x1a.spex.state.v1.FormClusterH\x00R\vformCluster\x12B\n" +
 	"\rregister_node\x18) \x01(\v2\x1b.spex.state.v1.RegisterNodeH\x00R\fregisterNode\x12L\n" +
 	"\x11mark_shard_formed\x18* \x01(\v2\x1e.spex.state.v1.MarkShardFormedH\x00R\x0fmarkShardFormed\x12T\n" +
@@ -7797,7 +8007,22 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\amissing\x18\x03 \x01(\tR\amissing\x12\x18\n" +
 	"\aseveral\x18\x04 \x01(\bR\aseveral\x12!\n" +
 	"\fhas_negative\x18\x05 \x01(\bR\vhasNegative\x12!\n" +
-	"\ftime_unknown\x18\x06 \x01(\bR\vtimeUnknown\"E\n" +
+	"\ftime_unknown\x18\x06 \x01(\bR\vtimeUnknown\"\x89\x01\n" +
+	"\vStrayLosses\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04spec\x18\x02 \x01(\tR\x04spec\x12,\n" +
+	"\x04list\x18\x03 \x03(\v2\x18.spex.state.v1.StrayLossR\x04list\x12\x1a\n" +
+	"\binstance\x18\x04 \x01(\tR\binstance\"\xf3\x01\n" +
+	"\tStrayLoss\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06action\x18\x03 \x01(\tR\x06action\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\x03R\x04from\x12\x14\n" +
+	"\x05until\x18\x05 \x01(\x03R\x05until\x12\x14\n" +
+	"\x05steps\x18\x06 \x01(\rR\x05steps\x12\x1b\n" +
+	"\tmay_lower\x18\a \x01(\bR\bmayLower\x123\n" +
+	"\bposition\x18\b \x01(\v2\x17.spex.types.v1.PositionR\bposition\x12\x14\n" +
+	"\x05again\x18\t \x01(\x03R\x05again\"E\n" +
 	"\fCountRecords\x125\n" +
 	"\x06counts\x18\x01 \x03(\v2\x1d.spex.state.v1.CountedRecordsR\x06counts\"\xa2\x02\n" +
 	"\x0eCountedRecords\x12\x1c\n" +
@@ -7903,7 +8128,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x06source\"3\n" +
 	"\x03Key\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"\xb9\x03\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xd0\x03\n" +
 	"\fInitInstance\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12!\n" +
@@ -7918,7 +8143,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\vevent_clock\x18\xf4\x03 \x01(\bR\n" +
 	"eventClock\x12\"\n" +
 	"\fdoubt_millis\x18\xf5\x03 \x01(\rR\vdoubtMillis\x12\x15\n" +
-	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\x1a7\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\x12\x15\n" +
+	"\x05specs\x18\xdc\v \x03(\tR\x05specs\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa8\x04\n" +
@@ -8358,7 +8584,7 @@ func file_spex_state_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
+var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
 var file_spex_state_v1_command_proto_goTypes = []any{
 	(NodeState)(0),                 // 0: spex.state.v1.NodeState
 	(RestorePhase)(0),              // 1: spex.state.v1.RestorePhase
@@ -8367,269 +8593,274 @@ var file_spex_state_v1_command_proto_goTypes = []any{
 	(*Command)(nil),                // 4: spex.state.v1.Command
 	(*SetWatermarks)(nil),          // 5: spex.state.v1.SetWatermarks
 	(*RefuseStep)(nil),             // 6: spex.state.v1.RefuseStep
-	(*CountRecords)(nil),           // 7: spex.state.v1.CountRecords
-	(*CountedRecords)(nil),         // 8: spex.state.v1.CountedRecords
-	(*RunCount)(nil),               // 9: spex.state.v1.RunCount
-	(*Watermark)(nil),              // 10: spex.state.v1.Watermark
-	(*SourceMemo)(nil),             // 11: spex.state.v1.SourceMemo
-	(*MarkDeviations)(nil),         // 12: spex.state.v1.MarkDeviations
-	(*Decision)(nil),               // 13: spex.state.v1.Decision
-	(*ReleaseRecord)(nil),          // 14: spex.state.v1.ReleaseRecord
-	(*MigrateInstances)(nil),       // 15: spex.state.v1.MigrateInstances
-	(*MigratedInstance)(nil),       // 16: spex.state.v1.MigratedInstance
-	(*Lead)(nil),                   // 17: spex.state.v1.Lead
-	(*StageChunk)(nil),             // 18: spex.state.v1.StageChunk
-	(*Payload)(nil),                // 19: spex.state.v1.Payload
-	(*Key)(nil),                    // 20: spex.state.v1.Key
-	(*InitInstance)(nil),           // 21: spex.state.v1.InitInstance
-	(*Step)(nil),                   // 22: spex.state.v1.Step
-	(*Observation)(nil),            // 23: spex.state.v1.Observation
-	(*PastPart)(nil),               // 24: spex.state.v1.PastPart
-	(*PastRow)(nil),                // 25: spex.state.v1.PastRow
-	(*EndHold)(nil),                // 26: spex.state.v1.EndHold
-	(*MockInstance)(nil),           // 27: spex.state.v1.MockInstance
-	(*StepRef)(nil),                // 28: spex.state.v1.StepRef
-	(*RecordVerdict)(nil),          // 29: spex.state.v1.RecordVerdict
-	(*FireTimeout)(nil),            // 30: spex.state.v1.FireTimeout
-	(*PruneInstance)(nil),          // 31: spex.state.v1.PruneInstance
-	(*DeleteInstance)(nil),         // 32: spex.state.v1.DeleteInstance
-	(*SpecKey)(nil),                // 33: spex.state.v1.SpecKey
-	(*VersionedTransition)(nil),    // 34: spex.state.v1.VersionedTransition
-	(*ModelContent)(nil),           // 35: spex.state.v1.ModelContent
-	(*SpecificationContent)(nil),   // 36: spex.state.v1.SpecificationContent
-	(*EndedRollout)(nil),           // 37: spex.state.v1.EndedRollout
-	(*FrontierTable)(nil),          // 38: spex.state.v1.FrontierTable
-	(*FrontierPlace)(nil),          // 39: spex.state.v1.FrontierPlace
-	(*InstallSpecification)(nil),   // 40: spex.state.v1.InstallSpecification
-	(*ExtendModel)(nil),            // 41: spex.state.v1.ExtendModel
-	(*SetModelMode)(nil),           // 42: spex.state.v1.SetModelMode
-	(*SetRetention)(nil),           // 43: spex.state.v1.SetRetention
-	(*DropSpecification)(nil),      // 44: spex.state.v1.DropSpecification
-	(*AcknowledgeOutbox)(nil),      // 45: spex.state.v1.AcknowledgeOutbox
-	(*OutboxItem)(nil),             // 46: spex.state.v1.OutboxItem
-	(*Deviation)(nil),              // 47: spex.state.v1.Deviation
-	(*FormCluster)(nil),            // 48: spex.state.v1.FormCluster
-	(*Settings)(nil),               // 49: spex.state.v1.Settings
-	(*ChangeSettings)(nil),         // 50: spex.state.v1.ChangeSettings
-	(*RetireSpecification)(nil),    // 51: spex.state.v1.RetireSpecification
-	(*SlotRange)(nil),              // 52: spex.state.v1.SlotRange
-	(*Node)(nil),                   // 53: spex.state.v1.Node
-	(*ShardPlacement)(nil),         // 54: spex.state.v1.ShardPlacement
-	(*RegisterNode)(nil),           // 55: spex.state.v1.RegisterNode
-	(*MarkShardFormed)(nil),        // 56: spex.state.v1.MarkShardFormed
-	(*SetNodeState)(nil),           // 57: spex.state.v1.SetNodeState
-	(*ForgetNode)(nil),             // 58: spex.state.v1.ForgetNode
-	(*PlaceReplica)(nil),           // 59: spex.state.v1.PlaceReplica
-	(*UnplaceReplica)(nil),         // 60: spex.state.v1.UnplaceReplica
-	(*SetPlacement)(nil),           // 61: spex.state.v1.SetPlacement
-	(*ApplySpecification)(nil),     // 62: spex.state.v1.ApplySpecification
-	(*RaiseFeatureLevel)(nil),      // 63: spex.state.v1.RaiseFeatureLevel
-	(*IntroduceSpecification)(nil), // 64: spex.state.v1.IntroduceSpecification
-	(*Introduction)(nil),           // 65: spex.state.v1.Introduction
-	(*DeleteSpecification)(nil),    // 66: spex.state.v1.DeleteSpecification
-	(*ImportModel)(nil),            // 67: spex.state.v1.ImportModel
-	(*ModelImport)(nil),            // 68: spex.state.v1.ModelImport
-	(*AcceptDeviations)(nil),       // 69: spex.state.v1.AcceptDeviations
-	(*RejectDeviations)(nil),       // 70: spex.state.v1.RejectDeviations
-	(*WithdrawAcceptances)(nil),    // 71: spex.state.v1.WithdrawAcceptances
-	(*ChangeModelMode)(nil),        // 72: spex.state.v1.ChangeModelMode
-	(*FinishSeal)(nil),             // 73: spex.state.v1.FinishSeal
-	(*ReportShard)(nil),            // 74: spex.state.v1.ReportShard
-	(*ModelAcknowledgement)(nil),   // 75: spex.state.v1.ModelAcknowledgement
-	(*JudgeDeviation)(nil),         // 76: spex.state.v1.JudgeDeviation
-	(*Token)(nil),                  // 77: spex.state.v1.Token
-	(*PutToken)(nil),               // 78: spex.state.v1.PutToken
-	(*RevokeToken)(nil),            // 79: spex.state.v1.RevokeToken
-	(*Change)(nil),                 // 80: spex.state.v1.Change
-	(*Restore)(nil),                // 81: spex.state.v1.Restore
-	(*Recover)(nil),                // 82: spex.state.v1.Recover
-	(*EndRestore)(nil),             // 83: spex.state.v1.EndRestore
-	(*RestoreRecords)(nil),         // 84: spex.state.v1.RestoreRecords
-	(*Backup)(nil),                 // 85: spex.state.v1.Backup
-	(*Note)(nil),                   // 86: spex.state.v1.Note
-	(*Erasure)(nil),                // 87: spex.state.v1.Erasure
-	(*ErasedInstance)(nil),         // 88: spex.state.v1.ErasedInstance
-	(*SetShards)(nil),              // 89: spex.state.v1.SetShards
-	(*Split)(nil),                  // 90: spex.state.v1.Split
-	(*MarkLostCommit)(nil),         // 91: spex.state.v1.MarkLostCommit
-	nil,                            // 92: spex.state.v1.InitInstance.MetaEntry
-	nil,                            // 93: spex.state.v1.MockInstance.MetaEntry
-	(v1.Reason)(0),                 // 94: spex.types.v1.Reason
-	(*v1.OutboxProgress)(nil),      // 95: spex.types.v1.OutboxProgress
-	(*v1.Position)(nil),            // 96: spex.types.v1.Position
-	(*v1.Reading)(nil),             // 97: spex.types.v1.Reading
-	(*v1.Once)(nil),                // 98: spex.types.v1.Once
-	(*v1.CommitLoss)(nil),          // 99: spex.types.v1.CommitLoss
-	(*v1.Judgement)(nil),           // 100: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 101: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 102: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 103: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 104: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 105: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 106: spex.types.v1.Grant
+	(*StrayLosses)(nil),            // 7: spex.state.v1.StrayLosses
+	(*StrayLoss)(nil),              // 8: spex.state.v1.StrayLoss
+	(*CountRecords)(nil),           // 9: spex.state.v1.CountRecords
+	(*CountedRecords)(nil),         // 10: spex.state.v1.CountedRecords
+	(*RunCount)(nil),               // 11: spex.state.v1.RunCount
+	(*Watermark)(nil),              // 12: spex.state.v1.Watermark
+	(*SourceMemo)(nil),             // 13: spex.state.v1.SourceMemo
+	(*MarkDeviations)(nil),         // 14: spex.state.v1.MarkDeviations
+	(*Decision)(nil),               // 15: spex.state.v1.Decision
+	(*ReleaseRecord)(nil),          // 16: spex.state.v1.ReleaseRecord
+	(*MigrateInstances)(nil),       // 17: spex.state.v1.MigrateInstances
+	(*MigratedInstance)(nil),       // 18: spex.state.v1.MigratedInstance
+	(*Lead)(nil),                   // 19: spex.state.v1.Lead
+	(*StageChunk)(nil),             // 20: spex.state.v1.StageChunk
+	(*Payload)(nil),                // 21: spex.state.v1.Payload
+	(*Key)(nil),                    // 22: spex.state.v1.Key
+	(*InitInstance)(nil),           // 23: spex.state.v1.InitInstance
+	(*Step)(nil),                   // 24: spex.state.v1.Step
+	(*Observation)(nil),            // 25: spex.state.v1.Observation
+	(*PastPart)(nil),               // 26: spex.state.v1.PastPart
+	(*PastRow)(nil),                // 27: spex.state.v1.PastRow
+	(*EndHold)(nil),                // 28: spex.state.v1.EndHold
+	(*MockInstance)(nil),           // 29: spex.state.v1.MockInstance
+	(*StepRef)(nil),                // 30: spex.state.v1.StepRef
+	(*RecordVerdict)(nil),          // 31: spex.state.v1.RecordVerdict
+	(*FireTimeout)(nil),            // 32: spex.state.v1.FireTimeout
+	(*PruneInstance)(nil),          // 33: spex.state.v1.PruneInstance
+	(*DeleteInstance)(nil),         // 34: spex.state.v1.DeleteInstance
+	(*SpecKey)(nil),                // 35: spex.state.v1.SpecKey
+	(*VersionedTransition)(nil),    // 36: spex.state.v1.VersionedTransition
+	(*ModelContent)(nil),           // 37: spex.state.v1.ModelContent
+	(*SpecificationContent)(nil),   // 38: spex.state.v1.SpecificationContent
+	(*EndedRollout)(nil),           // 39: spex.state.v1.EndedRollout
+	(*FrontierTable)(nil),          // 40: spex.state.v1.FrontierTable
+	(*FrontierPlace)(nil),          // 41: spex.state.v1.FrontierPlace
+	(*InstallSpecification)(nil),   // 42: spex.state.v1.InstallSpecification
+	(*ExtendModel)(nil),            // 43: spex.state.v1.ExtendModel
+	(*SetModelMode)(nil),           // 44: spex.state.v1.SetModelMode
+	(*SetRetention)(nil),           // 45: spex.state.v1.SetRetention
+	(*DropSpecification)(nil),      // 46: spex.state.v1.DropSpecification
+	(*AcknowledgeOutbox)(nil),      // 47: spex.state.v1.AcknowledgeOutbox
+	(*OutboxItem)(nil),             // 48: spex.state.v1.OutboxItem
+	(*Deviation)(nil),              // 49: spex.state.v1.Deviation
+	(*FormCluster)(nil),            // 50: spex.state.v1.FormCluster
+	(*Settings)(nil),               // 51: spex.state.v1.Settings
+	(*ChangeSettings)(nil),         // 52: spex.state.v1.ChangeSettings
+	(*RetireSpecification)(nil),    // 53: spex.state.v1.RetireSpecification
+	(*SlotRange)(nil),              // 54: spex.state.v1.SlotRange
+	(*Node)(nil),                   // 55: spex.state.v1.Node
+	(*ShardPlacement)(nil),         // 56: spex.state.v1.ShardPlacement
+	(*RegisterNode)(nil),           // 57: spex.state.v1.RegisterNode
+	(*MarkShardFormed)(nil),        // 58: spex.state.v1.MarkShardFormed
+	(*SetNodeState)(nil),           // 59: spex.state.v1.SetNodeState
+	(*ForgetNode)(nil),             // 60: spex.state.v1.ForgetNode
+	(*PlaceReplica)(nil),           // 61: spex.state.v1.PlaceReplica
+	(*UnplaceReplica)(nil),         // 62: spex.state.v1.UnplaceReplica
+	(*SetPlacement)(nil),           // 63: spex.state.v1.SetPlacement
+	(*ApplySpecification)(nil),     // 64: spex.state.v1.ApplySpecification
+	(*RaiseFeatureLevel)(nil),      // 65: spex.state.v1.RaiseFeatureLevel
+	(*IntroduceSpecification)(nil), // 66: spex.state.v1.IntroduceSpecification
+	(*Introduction)(nil),           // 67: spex.state.v1.Introduction
+	(*DeleteSpecification)(nil),    // 68: spex.state.v1.DeleteSpecification
+	(*ImportModel)(nil),            // 69: spex.state.v1.ImportModel
+	(*ModelImport)(nil),            // 70: spex.state.v1.ModelImport
+	(*AcceptDeviations)(nil),       // 71: spex.state.v1.AcceptDeviations
+	(*RejectDeviations)(nil),       // 72: spex.state.v1.RejectDeviations
+	(*WithdrawAcceptances)(nil),    // 73: spex.state.v1.WithdrawAcceptances
+	(*ChangeModelMode)(nil),        // 74: spex.state.v1.ChangeModelMode
+	(*FinishSeal)(nil),             // 75: spex.state.v1.FinishSeal
+	(*ReportShard)(nil),            // 76: spex.state.v1.ReportShard
+	(*ModelAcknowledgement)(nil),   // 77: spex.state.v1.ModelAcknowledgement
+	(*JudgeDeviation)(nil),         // 78: spex.state.v1.JudgeDeviation
+	(*Token)(nil),                  // 79: spex.state.v1.Token
+	(*PutToken)(nil),               // 80: spex.state.v1.PutToken
+	(*RevokeToken)(nil),            // 81: spex.state.v1.RevokeToken
+	(*Change)(nil),                 // 82: spex.state.v1.Change
+	(*Restore)(nil),                // 83: spex.state.v1.Restore
+	(*Recover)(nil),                // 84: spex.state.v1.Recover
+	(*EndRestore)(nil),             // 85: spex.state.v1.EndRestore
+	(*RestoreRecords)(nil),         // 86: spex.state.v1.RestoreRecords
+	(*Backup)(nil),                 // 87: spex.state.v1.Backup
+	(*Note)(nil),                   // 88: spex.state.v1.Note
+	(*Erasure)(nil),                // 89: spex.state.v1.Erasure
+	(*ErasedInstance)(nil),         // 90: spex.state.v1.ErasedInstance
+	(*SetShards)(nil),              // 91: spex.state.v1.SetShards
+	(*Split)(nil),                  // 92: spex.state.v1.Split
+	(*MarkLostCommit)(nil),         // 93: spex.state.v1.MarkLostCommit
+	nil,                            // 94: spex.state.v1.InitInstance.MetaEntry
+	nil,                            // 95: spex.state.v1.MockInstance.MetaEntry
+	(v1.Reason)(0),                 // 96: spex.types.v1.Reason
+	(*v1.Position)(nil),            // 97: spex.types.v1.Position
+	(*v1.OutboxProgress)(nil),      // 98: spex.types.v1.OutboxProgress
+	(*v1.Reading)(nil),             // 99: spex.types.v1.Reading
+	(*v1.Once)(nil),                // 100: spex.types.v1.Once
+	(*v1.CommitLoss)(nil),          // 101: spex.types.v1.CommitLoss
+	(*v1.Judgement)(nil),           // 102: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 103: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 104: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 105: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 106: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 107: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 108: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
-	17,  // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
-	18,  // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
-	84,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
-	87,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
-	82,  // 5: spex.state.v1.Command.recover:type_name -> spex.state.v1.Recover
-	21,  // 6: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
-	22,  // 7: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
-	29,  // 8: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
-	32,  // 9: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
-	40,  // 10: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
-	41,  // 11: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
-	42,  // 12: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
-	45,  // 13: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
-	27,  // 14: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
-	30,  // 15: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
-	31,  // 16: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
-	43,  // 17: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
-	44,  // 18: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
-	26,  // 19: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
-	81,  // 20: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
-	15,  // 21: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
-	90,  // 22: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
-	7,   // 23: spex.state.v1.Command.count_records:type_name -> spex.state.v1.CountRecords
+	19,  // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
+	20,  // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
+	86,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
+	89,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
+	84,  // 5: spex.state.v1.Command.recover:type_name -> spex.state.v1.Recover
+	23,  // 6: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
+	24,  // 7: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
+	31,  // 8: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
+	34,  // 9: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
+	42,  // 10: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
+	43,  // 11: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
+	44,  // 12: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
+	47,  // 13: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
+	29,  // 14: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
+	32,  // 15: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
+	33,  // 16: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
+	45,  // 17: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
+	46,  // 18: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
+	28,  // 19: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
+	83,  // 20: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
+	17,  // 21: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
+	92,  // 22: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
+	9,   // 23: spex.state.v1.Command.count_records:type_name -> spex.state.v1.CountRecords
 	6,   // 24: spex.state.v1.Command.refuse_step:type_name -> spex.state.v1.RefuseStep
-	91,  // 25: spex.state.v1.Command.mark_lost_commit:type_name -> spex.state.v1.MarkLostCommit
-	48,  // 26: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
-	55,  // 27: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
-	56,  // 28: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
-	62,  // 29: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
-	66,  // 30: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
-	67,  // 31: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
-	72,  // 32: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
-	74,  // 33: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
-	76,  // 34: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
-	69,  // 35: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
-	70,  // 36: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
-	71,  // 37: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
-	50,  // 38: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
-	51,  // 39: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
-	57,  // 40: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
-	58,  // 41: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
-	59,  // 42: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
-	60,  // 43: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
-	61,  // 44: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
-	63,  // 45: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
-	64,  // 46: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
-	73,  // 47: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
-	78,  // 48: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
-	79,  // 49: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
-	81,  // 50: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
-	83,  // 51: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
-	85,  // 52: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
-	86,  // 53: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
-	89,  // 54: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
-	90,  // 55: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
-	90,  // 56: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
-	33,  // 57: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
-	12,  // 58: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
-	5,   // 59: spex.state.v1.Command.set_watermarks:type_name -> spex.state.v1.SetWatermarks
-	11,  // 60: spex.state.v1.Command.set_memo:type_name -> spex.state.v1.SourceMemo
-	10,  // 61: spex.state.v1.SetWatermarks.set:type_name -> spex.state.v1.Watermark
-	10,  // 62: spex.state.v1.SetWatermarks.remove:type_name -> spex.state.v1.Watermark
-	22,  // 63: spex.state.v1.RefuseStep.step:type_name -> spex.state.v1.Step
-	94,  // 64: spex.state.v1.RefuseStep.reason:type_name -> spex.types.v1.Reason
-	8,   // 65: spex.state.v1.CountRecords.counts:type_name -> spex.state.v1.CountedRecords
-	9,   // 66: spex.state.v1.CountedRecords.run:type_name -> spex.state.v1.RunCount
-	95,  // 67: spex.state.v1.Watermark.progress:type_name -> spex.types.v1.OutboxProgress
-	13,  // 68: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
-	14,  // 69: spex.state.v1.Decision.release_seen:type_name -> spex.state.v1.ReleaseRecord
-	33,  // 70: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
-	16,  // 71: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
-	20,  // 72: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
-	92,  // 73: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
-	20,  // 74: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
-	23,  // 75: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
-	2,   // 76: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
-	96,  // 77: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
-	96,  // 78: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
-	97,  // 79: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
-	24,  // 80: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
-	98,  // 81: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
-	99,  // 82: spex.state.v1.Observation.undone_by:type_name -> spex.types.v1.CommitLoss
-	25,  // 83: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
-	20,  // 84: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	20,  // 85: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	93,  // 86: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	20,  // 87: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	28,  // 88: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	100, // 89: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	28,  // 90: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	28,  // 91: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	20,  // 92: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	101, // 93: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	34,  // 94: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	101, // 95: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	102, // 96: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	35,  // 97: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	38,  // 98: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	37,  // 99: spex.state.v1.SpecificationContent.ended_rollout:type_name -> spex.state.v1.EndedRollout
-	102, // 100: spex.state.v1.EndedRollout.bridge:type_name -> spex.types.v1.Specification
-	39,  // 101: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	33,  // 102: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 103: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	103, // 104: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 105: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 106: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	33,  // 107: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	103, // 108: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 109: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	33,  // 110: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	101, // 111: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	47,  // 112: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	104, // 113: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	28,  // 114: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	53,  // 115: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	54,  // 116: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	52,  // 117: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	49,  // 118: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	33,  // 119: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	53,  // 120: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 121: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	19,  // 122: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	19,  // 123: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	102, // 124: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	101, // 125: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	101, // 126: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	19,  // 127: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	101, // 128: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	101, // 129: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	101, // 130: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	33,  // 131: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	101, // 132: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	33,  // 133: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	101, // 134: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	33,  // 135: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	33,  // 136: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	103, // 137: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 138: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 139: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	46,  // 140: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	75,  // 141: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	33,  // 142: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	33,  // 143: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	33,  // 144: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	101, // 145: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	105, // 146: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	106, // 147: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	77,  // 148: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 149: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	49,  // 150: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	52,  // 151: spex.state.v1.Restore.lost_slots:type_name -> spex.state.v1.SlotRange
-	19,  // 152: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	88,  // 153: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	20,  // 154: spex.state.v1.MarkLostCommit.key:type_name -> spex.state.v1.Key
-	99,  // 155: spex.state.v1.MarkLostCommit.loss:type_name -> spex.types.v1.CommitLoss
-	156, // [156:156] is the sub-list for method output_type
-	156, // [156:156] is the sub-list for method input_type
-	156, // [156:156] is the sub-list for extension type_name
-	156, // [156:156] is the sub-list for extension extendee
-	0,   // [0:156] is the sub-list for field type_name
+	93,  // 25: spex.state.v1.Command.mark_lost_commit:type_name -> spex.state.v1.MarkLostCommit
+	7,   // 26: spex.state.v1.Command.record_stray_losses:type_name -> spex.state.v1.StrayLosses
+	50,  // 27: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
+	57,  // 28: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
+	58,  // 29: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
+	64,  // 30: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
+	68,  // 31: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
+	69,  // 32: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
+	74,  // 33: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
+	76,  // 34: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
+	78,  // 35: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
+	71,  // 36: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
+	72,  // 37: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
+	73,  // 38: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
+	52,  // 39: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
+	53,  // 40: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
+	59,  // 41: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
+	60,  // 42: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
+	61,  // 43: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
+	62,  // 44: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
+	63,  // 45: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
+	65,  // 46: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
+	66,  // 47: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
+	75,  // 48: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
+	80,  // 49: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
+	81,  // 50: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
+	83,  // 51: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
+	85,  // 52: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
+	87,  // 53: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
+	88,  // 54: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
+	91,  // 55: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
+	92,  // 56: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
+	92,  // 57: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
+	35,  // 58: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
+	14,  // 59: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
+	5,   // 60: spex.state.v1.Command.set_watermarks:type_name -> spex.state.v1.SetWatermarks
+	13,  // 61: spex.state.v1.Command.set_memo:type_name -> spex.state.v1.SourceMemo
+	12,  // 62: spex.state.v1.SetWatermarks.set:type_name -> spex.state.v1.Watermark
+	12,  // 63: spex.state.v1.SetWatermarks.remove:type_name -> spex.state.v1.Watermark
+	24,  // 64: spex.state.v1.RefuseStep.step:type_name -> spex.state.v1.Step
+	96,  // 65: spex.state.v1.RefuseStep.reason:type_name -> spex.types.v1.Reason
+	8,   // 66: spex.state.v1.StrayLosses.list:type_name -> spex.state.v1.StrayLoss
+	97,  // 67: spex.state.v1.StrayLoss.position:type_name -> spex.types.v1.Position
+	10,  // 68: spex.state.v1.CountRecords.counts:type_name -> spex.state.v1.CountedRecords
+	11,  // 69: spex.state.v1.CountedRecords.run:type_name -> spex.state.v1.RunCount
+	98,  // 70: spex.state.v1.Watermark.progress:type_name -> spex.types.v1.OutboxProgress
+	15,  // 71: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
+	16,  // 72: spex.state.v1.Decision.release_seen:type_name -> spex.state.v1.ReleaseRecord
+	35,  // 73: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
+	18,  // 74: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
+	22,  // 75: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
+	94,  // 76: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
+	22,  // 77: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
+	25,  // 78: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
+	2,   // 79: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
+	97,  // 80: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
+	97,  // 81: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
+	99,  // 82: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
+	26,  // 83: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
+	100, // 84: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
+	101, // 85: spex.state.v1.Observation.undone_by:type_name -> spex.types.v1.CommitLoss
+	27,  // 86: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
+	22,  // 87: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	22,  // 88: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	95,  // 89: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	22,  // 90: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	30,  // 91: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	102, // 92: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	30,  // 93: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	30,  // 94: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	22,  // 95: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	103, // 96: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	36,  // 97: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	103, // 98: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	104, // 99: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	37,  // 100: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	40,  // 101: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	39,  // 102: spex.state.v1.SpecificationContent.ended_rollout:type_name -> spex.state.v1.EndedRollout
+	104, // 103: spex.state.v1.EndedRollout.bridge:type_name -> spex.types.v1.Specification
+	41,  // 104: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	35,  // 105: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	21,  // 106: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	105, // 107: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	35,  // 108: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	21,  // 109: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	35,  // 110: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	105, // 111: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	35,  // 112: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	35,  // 113: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	103, // 114: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	49,  // 115: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	106, // 116: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	30,  // 117: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	55,  // 118: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	56,  // 119: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	54,  // 120: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	51,  // 121: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	35,  // 122: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	55,  // 123: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 124: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	21,  // 125: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	21,  // 126: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	104, // 127: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	103, // 128: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	103, // 129: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	21,  // 130: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	103, // 131: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	103, // 132: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	103, // 133: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	35,  // 134: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	103, // 135: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	35,  // 136: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	103, // 137: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	35,  // 138: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	35,  // 139: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	105, // 140: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	35,  // 141: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	21,  // 142: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	48,  // 143: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	77,  // 144: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	35,  // 145: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	35,  // 146: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	35,  // 147: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	103, // 148: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	107, // 149: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	108, // 150: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	79,  // 151: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 152: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	51,  // 153: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	54,  // 154: spex.state.v1.Restore.lost_slots:type_name -> spex.state.v1.SlotRange
+	21,  // 155: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	90,  // 156: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	22,  // 157: spex.state.v1.MarkLostCommit.key:type_name -> spex.state.v1.Key
+	101, // 158: spex.state.v1.MarkLostCommit.loss:type_name -> spex.types.v1.CommitLoss
+	159, // [159:159] is the sub-list for method output_type
+	159, // [159:159] is the sub-list for method input_type
+	159, // [159:159] is the sub-list for extension type_name
+	159, // [159:159] is the sub-list for extension extendee
+	0,   // [0:159] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
@@ -8663,6 +8894,7 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_CountRecords)(nil),
 		(*Command_RefuseStep)(nil),
 		(*Command_MarkLostCommit)(nil),
+		(*Command_RecordStrayLosses)(nil),
 		(*Command_FormCluster)(nil),
 		(*Command_RegisterNode)(nil),
 		(*Command_MarkShardFormed)(nil),
@@ -8699,21 +8931,21 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_SetWatermarks)(nil),
 		(*Command_SetMemo)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[7].OneofWrappers = []any{}
-	file_spex_state_v1_command_proto_msgTypes[16].OneofWrappers = []any{
+	file_spex_state_v1_command_proto_msgTypes[9].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[18].OneofWrappers = []any{
 		(*Payload_Inline)(nil),
 		(*Payload_UploadId)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[19].OneofWrappers = []any{}
-	file_spex_state_v1_command_proto_msgTypes[47].OneofWrappers = []any{}
-	file_spex_state_v1_command_proto_msgTypes[58].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[21].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[49].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[60].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_command_proto_rawDesc), len(file_spex_state_v1_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   91,
+			NumMessages:   93,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
