@@ -256,6 +256,12 @@ func decodeReading(raw []byte, r *typesv1.Reading, names *names) bool {
 			r.WholeHistory = f.Value != 0
 		case 25<<3 | wireNumber:
 			r.SeveralStreams = f.Value != 0
+		case 26<<3 | wireNumber:
+			r.Unasked = f.Value != 0
+		case 27<<3 | text:
+			var action string
+			action, ok = names.of(f.Bytes)
+			r.Loops = append(r.Loops, action)
 		default:
 			return false
 		}

@@ -251,6 +251,7 @@ func (c *content) noteLoss(standIns []*standIn) {
 		}
 	}
 	for key := range keys {
-		c.ledger.CountDetailed(key, c.restore.GetTimeUnixNano(), strings.Join(sentences, " "))
+		c.ledger.CountOne(key, c.restore.GetTimeUnixNano(), nil)
+		c.ledger.Describe(key, strings.Join(sentences, " "))
 	}
 }

@@ -36,6 +36,12 @@ func (c *checks) observation(r *spexv1.TransitionRequest) {
 	for _, state := range r.Reading.GetFinishedIn() {
 		c.add(spec.CheckState("reading.finished_in", state))
 	}
+	if len(r.Reading.GetLoops()) > protocol.MaxLoops {
+		c.add(Malformed("reading.loops", fmt.Sprintf("has more than %d actions", protocol.MaxLoops), "leave some out"))
+	}
+	for _, action := range r.Reading.GetLoops() {
+		c.add(spec.CheckAction("reading.loops", action))
+	}
 	if protocol.AboutRows(r) {
 		c.rows(r)
 	}

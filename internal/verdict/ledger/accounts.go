@@ -44,14 +44,6 @@ func (l Ledger) Count(k Key, n uint64, at int64, example *statev1.ReportRecord) 
 	l.store(e)
 }
 
-// CountDetailed adds 1 to the entry of an outcome, and replaces its Detail, which says what has happened.
-func (l Ledger) CountDetailed(k Key, at int64, detail string) {
-	e := l.edit(k)
-	e.count(1, at, nil)
-	e.Detail = detail
-	l.store(e)
-}
-
 // Describe replaces the Detail of the entry of an outcome, which says what has happened last.
 func (l Ledger) Describe(k Key, detail string) {
 	e := l.edit(k)

@@ -36,3 +36,6 @@ func Skipped(r *spexv1.TransitionRequest) bool { return r.GetReading().GetSkippe
 
 // MaxFinishedIn bounds the states in Reading.finished_in.
 const MaxFinishedIn = 256
+
+// MaxLoops bounds the actions in Reading.loops.
+const MaxLoops = 256

@@ -307,7 +307,8 @@ type RecordCount struct {
 	// specs may name any specification here, also with a count of 0 to which only read_again applies.
 	Spec string `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	// "unmatched" records are ignored on purpose. All others are unchecked: "bad_record", "refused_record", "incomplete", "edited",
-	// "unknown_value", "rival_column" (which counts instances), and "unaccounted", which also stands for any reason that the server does not know.
+	// "unknown_value", "no_time", "emptied", "rival_column" (which counts instances), and "unaccounted", which also stands for any reason
+	// that the server does not know.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	Count  uint64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	// A checksum of the name of the file or partition, or 0 if the records cannot be read again. For an unknown value in a

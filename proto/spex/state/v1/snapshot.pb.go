@@ -4494,7 +4494,9 @@ type RareEvidence struct {
 	// The times of the last records after the step that only repeated its state, in ascending order. From feature level 13 on.
 	RepeatedAt []int64 `protobuf:"varint,23,rep,packed,name=repeated_at,json=repeatedAt,proto3" json:"repeated_at,omitempty"`
 	// A hash of the step's topic, partition or file, if its mapping has several. From feature level 13 on.
-	Stream        uint32 `protobuf:"fixed32,24,opt,name=stream,proto3" json:"stream,omitempty"`
+	Stream uint32 `protobuf:"fixed32,24,opt,name=stream,proto3" json:"stream,omitempty"`
+	// For an adoption: the ledger counts it as one that nobody has asked for. From feature level 14 on.
+	Unasked       bool `protobuf:"varint,25,opt,name=unasked,proto3" json:"unasked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4695,6 +4697,13 @@ func (x *RareEvidence) GetStream() uint32 {
 		return x.Stream
 	}
 	return 0
+}
+
+func (x *RareEvidence) GetUnasked() bool {
+	if x != nil {
+		return x.Unasked
+	}
+	return false
 }
 
 // UndecidedFault is a forbidden transition, a broken or overdue rule, or a timeout.
@@ -7296,7 +7305,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bdatabase\x18\xbe\x05 \x01(\rR\bdatabase\x12\x15\n" +
 	"\x05shift\x18\xbf\x05 \x01(\x11R\x05shift\x120\n" +
 	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\x12\x15\n" +
-	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xcf\x06\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xe9\x06\n" +
 	"\fRareEvidence\x12\x1f\n" +
 	"\vcommit_time\x18\x01 \x01(\x03R\n" +
 	"commitTime\x12\x14\n" +
@@ -7327,7 +7336,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\rrecord_action\x18\x16 \x01(\tR\frecordAction\x12\x1f\n" +
 	"\vrepeated_at\x18\x17 \x03(\x03R\n" +
 	"repeatedAt\x12\x16\n" +
-	"\x06stream\x18\x18 \x01(\aR\x06stream\"e\n" +
+	"\x06stream\x18\x18 \x01(\aR\x06stream\x12\x18\n" +
+	"\aunasked\x18\x19 \x01(\bR\aunasked\"e\n" +
 	"\x0eUndecidedFault\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +

@@ -3697,8 +3697,13 @@ type Reading struct {
 	WholeHistory bool `protobuf:"varint,24,opt,name=whole_history,json=wholeHistory,proto3" json:"whole_history,omitempty"`
 	// The mapping reads several topics, partitions or files. So a step of an unknown instance also waits for its own mapping's watermark.
 	SeveralStreams bool `protobuf:"varint,25,opt,name=several_streams,json=severalStreams,proto3" json:"several_streams,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// With adopt or forget: the mapping has not asked for that. So Spex lists an adoption after the initial state, and the deletion of an
+	// instance with an open deadline or timeout, as not checked. From feature level 14 on.
+	Unasked bool `protobuf:"varint,26,opt,name=unasked,proto3" json:"unasked,omitempty"`
+	// With a state and no action: up to 256 actions that keep this state, and that the record may stand for. From feature level 14 on.
+	Loops         []string `protobuf:"bytes,27,rep,name=loops,proto3" json:"loops,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Reading) Reset() {
@@ -3904,6 +3909,20 @@ func (x *Reading) GetSeveralStreams() bool {
 		return x.SeveralStreams
 	}
 	return false
+}
+
+func (x *Reading) GetUnasked() bool {
+	if x != nil {
+		return x.Unasked
+	}
+	return false
+}
+
+func (x *Reading) GetLoops() []string {
+	if x != nil {
+		return x.Loops
+	}
+	return nil
 }
 
 // ReadingResult is what Spex has noticed about a step with a Reading.
@@ -5375,7 +5394,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
 	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
-	"\x06global\x18\x04 \x01(\bR\x06global\"\xae\x06\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\xde\x06\n" +
 	"\aReading\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\bR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
@@ -5406,7 +5425,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\vfinished_in\x18\x17 \x03(\tR\n" +
 	"finishedIn\x12#\n" +
 	"\rwhole_history\x18\x18 \x01(\bR\fwholeHistory\x12'\n" +
-	"\x0fseveral_streams\x18\x19 \x01(\bR\x0eseveralStreams\"\xa4\x01\n" +
+	"\x0fseveral_streams\x18\x19 \x01(\bR\x0eseveralStreams\x12\x18\n" +
+	"\aunasked\x18\x1a \x01(\bR\aunasked\x12\x14\n" +
+	"\x05loops\x18\x1b \x03(\tR\x05loops\"\xa4\x01\n" +
 	"\rReadingResult\x12#\n" +
 	"\rother_mapping\x18\x01 \x01(\bR\fotherMapping\x123\n" +
 	"\breplaced\x18\x02 \x03(\v2\x17.spex.types.v1.PositionR\breplaced\x12%\n" +
