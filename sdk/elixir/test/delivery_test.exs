@@ -29,6 +29,14 @@ defmodule DeliveryTest do
     assert {:error, %{reason: :instance_identifier_not_found}} = transition("1", :off, :off)
   end
 
+  test "a step names the process that has taken it, and not the one that sends it" do
+    transition_async(1, :on, :lit)
+    Task.await(Task.async(fn -> transition(1, :dim, :lit) end))
+    transition(1, :off, :off)
+    assert [own, other, own] = Enum.map(Proxy.requests("transitions"), &Regex.run(~r/"process":"\w+#[^"]+"/, &1))
+    assert own != other and own != nil
+  end
+
   test "a step whose responses are lost counts once" do
     Proxy.decide(fn _ -> if length(Proxy.requests("transitions")) < 3, do: :lose_response, else: :pass end)
     assert transition(1, :on, :lit) == :ok

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ._clock import loop_clock_is_fake, timestamp, uuid7
-from ._context import header_text, sender_of, with_cause
+from ._context import header_text, sender_of, this_thread, with_cause
 from ._courier import Courier
 from ._encoding import BEGINNING, add_options, to_json
 from ._hosts import runtime
@@ -220,6 +220,7 @@ class Spex:
         step["request_id"] = uuid7()
         step["event_time"] = timestamp()
         step["namespace"] = self._namespace
+        step["process"] = this_thread()
         if self._sender:
             step["sender"] = self._sender
         entry = Entry("", b"", verdict)

@@ -1,9 +1,12 @@
 """Where a step comes from: its sender, its trace and its causes."""
 
+import asyncio
 import os
 import re
 import socket
 import sys
+import threading
+from contextlib import suppress
 from typing import Any
 from urllib.parse import quote, unquote
 
@@ -46,6 +49,31 @@ def this_process() -> str:
     """Return a name that only this process has, also after a fork. It is random: process ids repeat in containers."""
     pid = os.getpid()
     return _processes.get(pid) or _processes.setdefault(pid, os.urandom(4).hex())
+
+
+def this_thread() -> str:
+    """Return a name for the calling task, greenlet or thread, which takes its steps in turn.
+
+    Another one gets the same name only after this one has ended, so their steps are in turn too.
+    """
+    try:
+        return f"{this_process()}#{_running():x}"
+    except Exception as error:  # a module is half imported, or a test has replaced it
+        reraise_if_from_signal(error)
+        return this_process()
+
+
+def _running() -> int:
+    loop = asyncio._get_running_loop()  # get_running_loop would raise outside of a loop, which is slow
+    if loop is not None:
+        task = asyncio.current_task(loop)
+        return id(task) if task else int.from_bytes(os.urandom(8), "big")  # callbacks of a loop may race
+    trio = sys.modules.get("trio")
+    if trio:
+        with suppress(RuntimeError):  # no task of trio runs
+            return id(trio.lowlevel.current_task())
+    greenlet = sys.modules.get("greenlet")
+    return id(greenlet.getcurrent()) if greenlet else threading.get_ident()
 
 
 def header_of(headers: object, name: str) -> str:

@@ -7,6 +7,7 @@ import { ErrorLog } from "./log.js";
 import { BEGINNING, nameOf } from "./missing.js";
 import type { Entry } from "./queue.js";
 import { Scopes } from "./scopes.js";
+import { thisThread } from "./thread.js";
 import {
   type BeginOptions,
   type HeaderValue,
@@ -132,6 +133,7 @@ export class Spex {
     if (!this.#courier) return { requestId: step.request_id };
     step.event_time ??= timestamp();
     step.sender = this.#sender;
+    step.process = thisThread();
     if (!step.begins) step.after ??= step.adopt ? [] : [BEGINNING];
     this.#courier.wake();
     const { queue } = this.#courier;

@@ -33,6 +33,7 @@ export interface Step {
   data?: Record<string, string>;
   meta?: Record<string, string>;
   sender?: Options["sender"];
+  process?: string;
   trace_id?: string;
 }
 

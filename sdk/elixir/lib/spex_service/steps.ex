@@ -19,7 +19,8 @@ defmodule SpexService.Steps do
   @spec transition(term(), atom(), atom(), SpexService.evidence()) :: Job.t()
   def transition(id, action, state, opts) do
     key = Identifier.text(id)
-    body = Enum.into(opts, stamp(%{action: Terms.name!(action), to_state: Terms.name!(state)}), &evidence!/1)
+    step = %{action: Terms.name!(action), to_state: Terms.name!(state), process: this_thread()}
+    body = Enum.into(opts, stamp(step), &evidence!/1)
     job(nil, id, key, body, fn -> step(id, key, body) end)
   end
 
@@ -48,6 +49,15 @@ defmodule SpexService.Steps do
   defp initial_state(spec) do
     own = Config.get().manager? && Handler.find(spec, :initial_state, 0)
     if own, do: to_string(own.()), else: ""
+  end
+
+  # A process of Elixir takes its steps in turn, so it is what Spex calls a thread.
+  @spec this_thread() :: String.t()
+  defp this_thread do
+    case Config.get().endpoints do
+      nil -> ""
+      endpoints -> "#{endpoints.process}##{:erlang.pid_to_list(self())}"
+    end
   end
 
   @spec stamp(map()) :: map()
