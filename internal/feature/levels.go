@@ -308,6 +308,9 @@ const (
 	RestoredGone = 14
 	// SelfEndingRollout: a rollout version may have finish_after, and the catalog's leader then ends the rollout.
 	SelfEndingRollout = 14
+	// ListedDrops: a deletion before a deadline, a repeated state that may be a step, and an adoption that nobody has asked for count as
+	// not checked.
+	ListedDrops = 14
 	// ArrivalTimes: each step that a program sends without an event time is ranked by the time of its arrival, and by its row version.
 	ArrivalTimes = 14
 	// FutureTimes: a step that is dated in the future is listed, and may have happened before any step that arrived earlier.
