@@ -256,6 +256,10 @@ func decodeReading(raw []byte, r *typesv1.Reading, names *names) bool {
 			r.WholeHistory = f.Value != 0
 		case 25<<3 | wireNumber:
 			r.SeveralStreams = f.Value != 0
+		case 28<<3 | text:
+			ok = r.LogPlace == nil           // package proto merges two
+			r.LogPlace = &typesv1.LogPlace{} // a stored step keeps it
+			ok = ok && decodeSlowly(f.Bytes, r.LogPlace)
 		case 26<<3 | wireNumber:
 			r.Unasked = f.Value != 0
 		case 27<<3 | text:

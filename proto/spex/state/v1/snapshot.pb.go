@@ -4495,6 +4495,8 @@ type RareEvidence struct {
 	RepeatedAt []int64 `protobuf:"varint,23,rep,packed,name=repeated_at,json=repeatedAt,proto3" json:"repeated_at,omitempty"`
 	// A hash of the step's topic, partition or file, if its mapping has several. From feature level 13 on.
 	Stream uint32 `protobuf:"fixed32,24,opt,name=stream,proto3" json:"stream,omitempty"`
+	// As in spex.types.v1.Reading. From feature level 14 on.
+	LogPlace *v1.LogPlace `protobuf:"bytes,28,opt,name=log_place,json=logPlace,proto3" json:"log_place,omitempty"`
 	// For an adoption: the ledger counts it as one that nobody has asked for. From feature level 14 on.
 	Unasked       bool `protobuf:"varint,25,opt,name=unasked,proto3" json:"unasked,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4697,6 +4699,13 @@ func (x *RareEvidence) GetStream() uint32 {
 		return x.Stream
 	}
 	return 0
+}
+
+func (x *RareEvidence) GetLogPlace() *v1.LogPlace {
+	if x != nil {
+		return x.LogPlace
+	}
+	return nil
 }
 
 func (x *RareEvidence) GetUnasked() bool {
@@ -7305,7 +7314,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bdatabase\x18\xbe\x05 \x01(\rR\bdatabase\x12\x15\n" +
 	"\x05shift\x18\xbf\x05 \x01(\x11R\x05shift\x120\n" +
 	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\x12\x15\n" +
-	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xe9\x06\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\x9f\a\n" +
 	"\fRareEvidence\x12\x1f\n" +
 	"\vcommit_time\x18\x01 \x01(\x03R\n" +
 	"commitTime\x12\x14\n" +
@@ -7336,7 +7345,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\rrecord_action\x18\x16 \x01(\tR\frecordAction\x12\x1f\n" +
 	"\vrepeated_at\x18\x17 \x03(\x03R\n" +
 	"repeatedAt\x12\x16\n" +
-	"\x06stream\x18\x18 \x01(\aR\x06stream\x12\x18\n" +
+	"\x06stream\x18\x18 \x01(\aR\x06stream\x124\n" +
+	"\tlog_place\x18\x1c \x01(\v2\x17.spex.types.v1.LogPlaceR\blogPlace\x12\x18\n" +
 	"\aunasked\x18\x19 \x01(\bR\aunasked\"e\n" +
 	"\x0eUndecidedFault\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
@@ -7662,13 +7672,14 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*v1.Origin)(nil),            // 97: spex.types.v1.Origin
 	(*v1.Finding)(nil),           // 98: spex.types.v1.Finding
 	(v1.StepKind)(0),             // 99: spex.types.v1.StepKind
-	(*v1.PossibleDeviation)(nil), // 100: spex.types.v1.PossibleDeviation
-	(v1.Effect)(0),               // 101: spex.types.v1.Effect
-	(*Step)(nil),                 // 102: spex.state.v1.Step
-	(v1.ModelEventKind)(0),       // 103: spex.types.v1.ModelEventKind
-	(NodeState)(0),               // 104: spex.state.v1.NodeState
-	(*Erasure)(nil),              // 105: spex.state.v1.Erasure
-	(*v1.LostCommit)(nil),        // 106: spex.types.v1.LostCommit
+	(*v1.LogPlace)(nil),          // 100: spex.types.v1.LogPlace
+	(*v1.PossibleDeviation)(nil), // 101: spex.types.v1.PossibleDeviation
+	(v1.Effect)(0),               // 102: spex.types.v1.Effect
+	(*Step)(nil),                 // 103: spex.state.v1.Step
+	(v1.ModelEventKind)(0),       // 104: spex.types.v1.ModelEventKind
+	(NodeState)(0),               // 105: spex.state.v1.NodeState
+	(*Erasure)(nil),              // 106: spex.state.v1.Erasure
+	(*v1.LostCommit)(nil),        // 107: spex.types.v1.LostCommit
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -7784,57 +7795,58 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	36,  // 110: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
 	71,  // 111: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
 	37,  // 112: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
-	70,  // 113: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
-	42,  // 114: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
-	40,  // 115: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
-	90,  // 116: spex.state.v1.MissingStep.position:type_name -> spex.types.v1.Position
-	59,  // 117: spex.state.v1.MissingStep.undone:type_name -> spex.state.v1.Undone
-	100, // 118: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
-	41,  // 119: spex.state.v1.Possibilities.ways:type_name -> spex.state.v1.Way
-	25,  // 120: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	34,  // 121: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	40,  // 122: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
-	35,  // 123: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	84,  // 124: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	101, // 125: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	44,  // 126: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	85,  // 127: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	69,  // 128: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	71,  // 129: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	34,  // 130: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	88,  // 131: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	48,  // 132: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	102, // 133: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	69,  // 134: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	85,  // 135: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	71,  // 136: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	96,  // 137: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	70,  // 138: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	79,  // 139: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	34,  // 140: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	86,  // 141: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	97,  // 142: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	33,  // 143: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	98,  // 144: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	100, // 145: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
-	69,  // 146: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	78,  // 147: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	69,  // 148: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	79,  // 149: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	71,  // 150: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	103, // 151: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	71,  // 152: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	104, // 153: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 154: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	69,  // 155: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	105, // 156: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	88,  // 157: spex.state.v1.Recovery.marked_through:type_name -> spex.state.v1.Key
-	106, // 158: spex.state.v1.Undone.commit:type_name -> spex.types.v1.LostCommit
-	159, // [159:159] is the sub-list for method output_type
-	159, // [159:159] is the sub-list for method input_type
-	159, // [159:159] is the sub-list for extension type_name
-	159, // [159:159] is the sub-list for extension extendee
-	0,   // [0:159] is the sub-list for field type_name
+	100, // 113: spex.state.v1.RareEvidence.log_place:type_name -> spex.types.v1.LogPlace
+	70,  // 114: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
+	42,  // 115: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
+	40,  // 116: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
+	90,  // 117: spex.state.v1.MissingStep.position:type_name -> spex.types.v1.Position
+	59,  // 118: spex.state.v1.MissingStep.undone:type_name -> spex.state.v1.Undone
+	101, // 119: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
+	41,  // 120: spex.state.v1.Possibilities.ways:type_name -> spex.state.v1.Way
+	25,  // 121: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	34,  // 122: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	40,  // 123: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
+	35,  // 124: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	84,  // 125: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	102, // 126: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	44,  // 127: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	85,  // 128: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	69,  // 129: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	71,  // 130: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	34,  // 131: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	88,  // 132: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	48,  // 133: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	103, // 134: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	69,  // 135: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	85,  // 136: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	71,  // 137: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	96,  // 138: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	70,  // 139: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	79,  // 140: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	34,  // 141: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	86,  // 142: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	97,  // 143: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	33,  // 144: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	98,  // 145: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	101, // 146: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
+	69,  // 147: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	78,  // 148: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	69,  // 149: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	79,  // 150: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	71,  // 151: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	104, // 152: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	71,  // 153: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	105, // 154: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 155: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	69,  // 156: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	106, // 157: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	88,  // 158: spex.state.v1.Recovery.marked_through:type_name -> spex.state.v1.Key
+	107, // 159: spex.state.v1.Undone.commit:type_name -> spex.types.v1.LostCommit
+	160, // [160:160] is the sub-list for method output_type
+	160, // [160:160] is the sub-list for method input_type
+	160, // [160:160] is the sub-list for extension type_name
+	160, // [160:160] is the sub-list for extension extendee
+	0,   // [0:160] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }

@@ -2690,9 +2690,9 @@ type PossibleDeviation struct {
 	// For DEVIATION. For TIMEOUT, it has only the state, as its source.
 	Transition *Transition `protobuf:"bytes,2,opt,name=transition,proto3" json:"transition,omitempty"`
 	Rule       string      `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`
-	// Why it is not proved. The order is unknown: "close_steps", "same_version", "two_reporters", "clocks", "source_clock" or
-	// "search_limit". Or a step is missing: "skipped", or the reason of spex.v1.MissingStep. Or the totals of a rule lack steps: "adoption",
-	// "gap", "missed", "no_key", "no_action", "maybe_repeated", "mock", "migration", "rollout" or "unseen". There may be more.
+	// Why it is not proved. The order is unknown: "close_steps", "same_version", "two_reporters", "clocks", "source_clock", "no_log_place"
+	// or "search_limit". Or a step is missing: "skipped", or the reason of spex.v1.MissingStep. Or the totals of a rule lack steps:
+	// "adoption", "gap", "missed", "no_key", "no_action", "maybe_repeated", "mock", "migration", "rollout" or "unseen". There may be more.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Of an instance: the first step at fault, and the newest ones; up to 8.
 	Seqs []uint64 `protobuf:"varint,5,rep,packed,name=seqs,proto3" json:"seqs,omitempty"`
@@ -3697,6 +3697,9 @@ type Reading struct {
 	WholeHistory bool `protobuf:"varint,24,opt,name=whole_history,json=wholeHistory,proto3" json:"whole_history,omitempty"`
 	// The mapping reads several topics, partitions or files. So a step of an unknown instance also waits for its own mapping's watermark.
 	SeveralStreams bool `protobuf:"varint,25,opt,name=several_streams,json=severalStreams,proto3" json:"several_streams,omitempty"`
+	// For a change whose time may not be that of its commit. With database, the place orders the changes and tells their transactions
+	// instead of commit_time. It is empty if the record does not tell it. Below feature level 14, Spex ignores both it and database.
+	LogPlace *LogPlace `protobuf:"bytes,28,opt,name=log_place,json=logPlace,proto3" json:"log_place,omitempty"`
 	// With adopt or forget: the mapping has not asked for that. So Spex lists an adoption after the initial state, and the deletion of an
 	// instance with an open deadline or timeout, as not checked. From feature level 14 on.
 	Unasked bool `protobuf:"varint,26,opt,name=unasked,proto3" json:"unasked,omitempty"`
@@ -3911,6 +3914,13 @@ func (x *Reading) GetSeveralStreams() bool {
 	return false
 }
 
+func (x *Reading) GetLogPlace() *LogPlace {
+	if x != nil {
+		return x.LogPlace
+	}
+	return nil
+}
+
 func (x *Reading) GetUnasked() bool {
 	if x != nil {
 		return x.Unasked
@@ -3923,6 +3933,68 @@ func (x *Reading) GetLoops() []string {
 		return x.Loops
 	}
 	return nil
+}
+
+// LogPlace is where a transaction stands in the log of its database. The places of one log are ordered by major, then by minor.
+type LogPlace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A checksum of the identity of the log, and not 0. A database may begin another log after a failover.
+	Log           uint32 `protobuf:"fixed32,1,opt,name=log,proto3" json:"log,omitempty"`
+	Major         uint64 `protobuf:"varint,2,opt,name=major,proto3" json:"major,omitempty"`
+	Minor         uint64 `protobuf:"varint,3,opt,name=minor,proto3" json:"minor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogPlace) Reset() {
+	*x = LogPlace{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogPlace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogPlace) ProtoMessage() {}
+
+func (x *LogPlace) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogPlace.ProtoReflect.Descriptor instead.
+func (*LogPlace) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *LogPlace) GetLog() uint32 {
+	if x != nil {
+		return x.Log
+	}
+	return 0
+}
+
+func (x *LogPlace) GetMajor() uint64 {
+	if x != nil {
+		return x.Major
+	}
+	return 0
+}
+
+func (x *LogPlace) GetMinor() uint64 {
+	if x != nil {
+		return x.Minor
+	}
+	return 0
 }
 
 // ReadingResult is what Spex has noticed about a step with a Reading.
@@ -3941,7 +4013,7 @@ type ReadingResult struct {
 
 func (x *ReadingResult) Reset() {
 	*x = ReadingResult{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3953,7 +4025,7 @@ func (x *ReadingResult) String() string {
 func (*ReadingResult) ProtoMessage() {}
 
 func (x *ReadingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3966,7 +4038,7 @@ func (x *ReadingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadingResult.ProtoReflect.Descriptor instead.
 func (*ReadingResult) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReadingResult) GetOtherMapping() bool {
@@ -4020,7 +4092,7 @@ type Past struct {
 
 func (x *Past) Reset() {
 	*x = Past{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4032,7 +4104,7 @@ func (x *Past) String() string {
 func (*Past) ProtoMessage() {}
 
 func (x *Past) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4045,7 +4117,7 @@ func (x *Past) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Past.ProtoReflect.Descriptor instead.
 func (*Past) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Past) GetActions() []string {
@@ -4106,7 +4178,7 @@ type PastStep struct {
 
 func (x *PastStep) Reset() {
 	*x = PastStep{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4118,7 +4190,7 @@ func (x *PastStep) String() string {
 func (*PastStep) ProtoMessage() {}
 
 func (x *PastStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4131,7 +4203,7 @@ func (x *PastStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastStep.ProtoReflect.Descriptor instead.
 func (*PastStep) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PastStep) GetAction() string {
@@ -4180,7 +4252,7 @@ type Once struct {
 
 func (x *Once) Reset() {
 	*x = Once{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4192,7 +4264,7 @@ func (x *Once) String() string {
 func (*Once) ProtoMessage() {}
 
 func (x *Once) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4205,7 +4277,7 @@ func (x *Once) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Once.ProtoReflect.Descriptor instead.
 func (*Once) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Once) GetKey() uint64 {
@@ -4256,7 +4328,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4268,7 +4340,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4281,7 +4353,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -4342,7 +4414,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4354,7 +4426,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4367,7 +4439,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -4433,7 +4505,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4445,7 +4517,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4458,7 +4530,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -4531,7 +4603,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[31]
+	mi := &file_spex_types_v1_types_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4543,7 +4615,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[31]
+	mi := &file_spex_types_v1_types_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4556,7 +4628,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{31}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -4606,7 +4678,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[32]
+	mi := &file_spex_types_v1_types_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4618,7 +4690,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[32]
+	mi := &file_spex_types_v1_types_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4631,7 +4703,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{32}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -4669,7 +4741,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[33]
+	mi := &file_spex_types_v1_types_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4681,7 +4753,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[33]
+	mi := &file_spex_types_v1_types_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4694,7 +4766,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{33}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Grant) GetRole() Role {
@@ -4742,7 +4814,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[34]
+	mi := &file_spex_types_v1_types_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4754,7 +4826,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[34]
+	mi := &file_spex_types_v1_types_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4767,7 +4839,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{34}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -4855,7 +4927,7 @@ type OutboxProgress struct {
 
 func (x *OutboxProgress) Reset() {
 	*x = OutboxProgress{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[35]
+	mi := &file_spex_types_v1_types_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4867,7 +4939,7 @@ func (x *OutboxProgress) String() string {
 func (*OutboxProgress) ProtoMessage() {}
 
 func (x *OutboxProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[35]
+	mi := &file_spex_types_v1_types_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4880,7 +4952,7 @@ func (x *OutboxProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxProgress.ProtoReflect.Descriptor instead.
 func (*OutboxProgress) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{35}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *OutboxProgress) GetStoredUntil() int64 {
@@ -4923,7 +4995,7 @@ type CommitLoss struct {
 
 func (x *CommitLoss) Reset() {
 	*x = CommitLoss{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[36]
+	mi := &file_spex_types_v1_types_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4935,7 +5007,7 @@ func (x *CommitLoss) String() string {
 func (*CommitLoss) ProtoMessage() {}
 
 func (x *CommitLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[36]
+	mi := &file_spex_types_v1_types_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4948,7 +5020,7 @@ func (x *CommitLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitLoss.ProtoReflect.Descriptor instead.
 func (*CommitLoss) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{36}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CommitLoss) GetSource() string {
@@ -5007,7 +5079,7 @@ type UnreadRows struct {
 
 func (x *UnreadRows) Reset() {
 	*x = UnreadRows{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[37]
+	mi := &file_spex_types_v1_types_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5019,7 +5091,7 @@ func (x *UnreadRows) String() string {
 func (*UnreadRows) ProtoMessage() {}
 
 func (x *UnreadRows) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[37]
+	mi := &file_spex_types_v1_types_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5032,7 +5104,7 @@ func (x *UnreadRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnreadRows.ProtoReflect.Descriptor instead.
 func (*UnreadRows) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{37}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UnreadRows) GetFrom() int64 {
@@ -5073,7 +5145,7 @@ type LostCommit struct {
 
 func (x *LostCommit) Reset() {
 	*x = LostCommit{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[38]
+	mi := &file_spex_types_v1_types_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5085,7 +5157,7 @@ func (x *LostCommit) String() string {
 func (*LostCommit) ProtoMessage() {}
 
 func (x *LostCommit) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[38]
+	mi := &file_spex_types_v1_types_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5098,7 +5170,7 @@ func (x *LostCommit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostCommit.ProtoReflect.Descriptor instead.
 func (*LostCommit) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{38}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LostCommit) GetSource() string {
@@ -5143,7 +5215,7 @@ type UndoneStep struct {
 
 func (x *UndoneStep) Reset() {
 	*x = UndoneStep{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[39]
+	mi := &file_spex_types_v1_types_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5155,7 +5227,7 @@ func (x *UndoneStep) String() string {
 func (*UndoneStep) ProtoMessage() {}
 
 func (x *UndoneStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[39]
+	mi := &file_spex_types_v1_types_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5168,7 +5240,7 @@ func (x *UndoneStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndoneStep.ProtoReflect.Descriptor instead.
 func (*UndoneStep) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{39}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *UndoneStep) GetSeq() uint64 {
@@ -5394,7 +5466,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
 	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
-	"\x06global\x18\x04 \x01(\bR\x06global\"\xde\x06\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\x94\a\n" +
 	"\aReading\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\bR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
@@ -5425,9 +5497,14 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\vfinished_in\x18\x17 \x03(\tR\n" +
 	"finishedIn\x12#\n" +
 	"\rwhole_history\x18\x18 \x01(\bR\fwholeHistory\x12'\n" +
-	"\x0fseveral_streams\x18\x19 \x01(\bR\x0eseveralStreams\x12\x18\n" +
+	"\x0fseveral_streams\x18\x19 \x01(\bR\x0eseveralStreams\x124\n" +
+	"\tlog_place\x18\x1c \x01(\v2\x17.spex.types.v1.LogPlaceR\blogPlace\x12\x18\n" +
 	"\aunasked\x18\x1a \x01(\bR\aunasked\x12\x14\n" +
-	"\x05loops\x18\x1b \x03(\tR\x05loops\"\xa4\x01\n" +
+	"\x05loops\x18\x1b \x03(\tR\x05loops\"H\n" +
+	"\bLogPlace\x12\x10\n" +
+	"\x03log\x18\x01 \x01(\aR\x03log\x12\x14\n" +
+	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
+	"\x05minor\x18\x03 \x01(\x04R\x05minor\"\xa4\x01\n" +
 	"\rReadingResult\x12#\n" +
 	"\rother_mapping\x18\x01 \x01(\bR\fotherMapping\x123\n" +
 	"\breplaced\x18\x02 \x03(\v2\x17.spex.types.v1.PositionR\breplaced\x12%\n" +
@@ -5739,7 +5816,7 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 20)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -5785,25 +5862,26 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(*Consequences)(nil),          // 41: spex.types.v1.Consequences
 	(*Position)(nil),              // 42: spex.types.v1.Position
 	(*Reading)(nil),               // 43: spex.types.v1.Reading
-	(*ReadingResult)(nil),         // 44: spex.types.v1.ReadingResult
-	(*Past)(nil),                  // 45: spex.types.v1.Past
-	(*PastStep)(nil),              // 46: spex.types.v1.PastStep
-	(*Once)(nil),                  // 47: spex.types.v1.Once
-	(*RunViolation)(nil),          // 48: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 49: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 50: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 51: spex.types.v1.Space
-	(*Memory)(nil),                // 52: spex.types.v1.Memory
-	(*Grant)(nil),                 // 53: spex.types.v1.Grant
-	(*Notifications)(nil),         // 54: spex.types.v1.Notifications
-	(*OutboxProgress)(nil),        // 55: spex.types.v1.OutboxProgress
-	(*CommitLoss)(nil),            // 56: spex.types.v1.CommitLoss
-	(*UnreadRows)(nil),            // 57: spex.types.v1.UnreadRows
-	(*LostCommit)(nil),            // 58: spex.types.v1.LostCommit
-	(*UndoneStep)(nil),            // 59: spex.types.v1.UndoneStep
-	nil,                           // 60: spex.types.v1.PastStep.DataEntry
-	(*durationpb.Duration)(nil),   // 61: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 62: google.protobuf.Timestamp
+	(*LogPlace)(nil),              // 44: spex.types.v1.LogPlace
+	(*ReadingResult)(nil),         // 45: spex.types.v1.ReadingResult
+	(*Past)(nil),                  // 46: spex.types.v1.Past
+	(*PastStep)(nil),              // 47: spex.types.v1.PastStep
+	(*Once)(nil),                  // 48: spex.types.v1.Once
+	(*RunViolation)(nil),          // 49: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 50: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 51: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 52: spex.types.v1.Space
+	(*Memory)(nil),                // 53: spex.types.v1.Memory
+	(*Grant)(nil),                 // 54: spex.types.v1.Grant
+	(*Notifications)(nil),         // 55: spex.types.v1.Notifications
+	(*OutboxProgress)(nil),        // 56: spex.types.v1.OutboxProgress
+	(*CommitLoss)(nil),            // 57: spex.types.v1.CommitLoss
+	(*UnreadRows)(nil),            // 58: spex.types.v1.UnreadRows
+	(*LostCommit)(nil),            // 59: spex.types.v1.LostCommit
+	(*UndoneStep)(nil),            // 60: spex.types.v1.UndoneStep
+	nil,                           // 61: spex.types.v1.PastStep.DataEntry
+	(*durationpb.Duration)(nil),   // 62: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 63: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -5813,40 +5891,40 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
 	19, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
 	20, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	61, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	61, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	62, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	62, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
 	22, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
 	21, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	61, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	62, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
 	36, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
 	26, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
 	28, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
 	27, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
 	25, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
-	61, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
+	62, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
 	24, // 20: spex.types.v1.Specification.rollout:type_name -> spex.types.v1.Rollout
-	61, // 21: spex.types.v1.Rollout.finish_after:type_name -> google.protobuf.Duration
+	62, // 21: spex.types.v1.Rollout.finish_after:type_name -> google.protobuf.Duration
 	7,  // 22: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	61, // 23: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	62, // 23: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
 	29, // 24: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
 	7,  // 25: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
 	30, // 26: spex.types.v1.Instruction.term:type_name -> spex.types.v1.TermInstruction
 	7,  // 27: spex.types.v1.TermInstruction.type:type_name -> spex.types.v1.DataType
 	2,  // 28: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	61, // 29: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	62, // 30: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	62, // 29: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	63, // 30: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
 	8,  // 31: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
 	9,  // 32: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
 	33, // 33: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
 	2,  // 34: spex.types.v1.PossibleDeviation.kind:type_name -> spex.types.v1.ReportKind
 	20, // 35: spex.types.v1.PossibleDeviation.transition:type_name -> spex.types.v1.Transition
 	31, // 36: spex.types.v1.PossibleDeviation.findings:type_name -> spex.types.v1.Finding
-	62, // 37: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	63, // 37: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
 	20, // 38: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
-	62, // 39: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	62, // 40: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	63, // 39: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	63, // 40: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
 	20, // 41: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
 	25, // 42: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
 	0,  // 43: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
@@ -5854,29 +5932,30 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	20, // 45: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
 	20, // 46: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
 	18, // 47: spex.types.v1.Reading.other_sources:type_name -> spex.types.v1.OtherSources
-	42, // 48: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	46, // 49: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
-	60, // 50: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
-	62, // 51: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
-	13, // 52: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 53: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	20, // 54: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	14, // 55: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	15, // 56: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	16, // 57: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	17, // 58: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	62, // 59: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	62, // 60: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	62, // 61: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	57, // 62: spex.types.v1.CommitLoss.unread:type_name -> spex.types.v1.UnreadRows
-	62, // 63: spex.types.v1.LostCommit.time:type_name -> google.protobuf.Timestamp
-	59, // 64: spex.types.v1.LostCommit.steps:type_name -> spex.types.v1.UndoneStep
-	62, // 65: spex.types.v1.UndoneStep.event_time:type_name -> google.protobuf.Timestamp
-	66, // [66:66] is the sub-list for method output_type
-	66, // [66:66] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	44, // 48: spex.types.v1.Reading.log_place:type_name -> spex.types.v1.LogPlace
+	42, // 49: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	47, // 50: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	61, // 51: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	63, // 52: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	13, // 53: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 54: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	20, // 55: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	14, // 56: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	15, // 57: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	16, // 58: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	17, // 59: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	63, // 60: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	63, // 61: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	63, // 62: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	58, // 63: spex.types.v1.CommitLoss.unread:type_name -> spex.types.v1.UnreadRows
+	63, // 64: spex.types.v1.LostCommit.time:type_name -> google.protobuf.Timestamp
+	60, // 65: spex.types.v1.LostCommit.steps:type_name -> spex.types.v1.UndoneStep
+	63, // 66: spex.types.v1.UndoneStep.event_time:type_name -> google.protobuf.Timestamp
+	67, // [67:67] is the sub-list for method output_type
+	67, // [67:67] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
@@ -5890,7 +5969,7 @@ func file_spex_types_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
 			NumEnums:      20,
-			NumMessages:   41,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
