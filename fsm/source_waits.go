@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/timeline"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -82,7 +83,7 @@ func (w sourceWaitHandler) waitedInVain(rec *judge.InstanceRecord, c *statev1.St
 	}
 	first := rec.Live.History.At(1)
 	isCreation := !first.HasFlag(judge.GuessedBeginning)
-	return isCreation && req.Database != 0 && first.Database == req.Database && req.Precedes(first)
+	return isCreation && req.CommittedBefore(first)
 }
 
 // endsWithSources reports whether a hold of the step c ends when the sources have passed it, even if its instance begins meanwhile.
@@ -118,7 +119,7 @@ func (w sourceWaitHandler) takeDeletionBefore(key machine.Key, c *statev1.Step) 
 	next := heldStep{cmd: c, arrived: w.entry.Now}
 	cameBefore := func(_ *judge.InstanceRecord, st heldStep) bool {
 		oneStream := st.cmd.GetObservation().GetPosition().GetSource() == c.GetObservation().GetPosition().GetSource()
-		return w.isDeletion(st.cmd) && (oneStream || st.happened() < next.happened())
+		return w.isDeletion(st.cmd) && (oneStream || st.commit().Before(next.commit()))
 	}
 	for _, st := range w.shard.removeHeld(key, cameBefore) {
 		w.shard.takeHeld(key, st)
@@ -180,6 +181,11 @@ func (w sourceWaitHandler) anyDue(h machine.Horizon) (due bool) {
 		return !due
 	})
 	return due
+}
+
+// commit returns what a held step says about the commit of its change.
+func (st heldStep) commit() timeline.Commit {
+	return judge.CommitOf(st.cmd.GetObservation().GetReading(), st.happened())
 }
 
 // awaitsSource reports whether a step is held because a source of its specification is behind.

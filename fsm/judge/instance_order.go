@@ -86,6 +86,7 @@ type OvertakenSteps struct {
 func (in *Instance) StepsOvertakenBy(next *timeline.Step, req *StepRequest, tolerance int64, afterAdoption bool, level uint32) (r OvertakenSteps) {
 	h, lowest := &in.History, next.Seq
 	r.IsNewest = len(req.MissingCauses) == 0
+	numbered := next.OnlyByVersion || next.Place.Log != 0
 	for seq, n := in.Latest(), 0; h.Has(seq) && n < r.scanLimit(level); seq, n = h.Before(seq), n+1 {
 		st := h.At(seq)
 		begins, untimed := seq == 1 && (st.Kind != StepAdopted || afterAdoption), st.Happened() == 0 && !st.HasFlag(Movable)
@@ -112,10 +113,10 @@ func (in *Instance) StepsOvertakenBy(next *timeline.Step, req *StepRequest, tole
 		if !earlier || old.Follows(next, false) || st.waitedFor(req.ID) {
 			r.LowestSeq, r.Rank = lowest, h.Rank(seq)
 			r.NotAfter, r.IsNewest = max(r.NotAfter, old.NotAfter), false
-		} else if st.HasFlag(NewestSoFar) && !req.Overtaken && !next.OnlyByVersion {
+		} else if st.HasFlag(NewestSoFar) && !req.Overtaken && !numbered {
 			break
 		}
-		if next.OnlyByVersion && old.Follows(next, false) { // no tolerance explains a higher version
+		if numbered && old.Follows(next, false) { // no tolerance explains a higher version or place
 			r.NotAfter = machine.MaxTime
 		}
 		r.IsNewest = r.IsNewest && len(st.Extra.GetMissingCauses()) == 0

@@ -188,7 +188,7 @@ func (j *Judge) MergeSameEvent(stored, next *Step, seq uint64) Step {
 	st.SetFlag(NamedState, st.T.To != "")
 	extra := st.EditExtra()
 	extra.CommitTime, extra.Major, extra.Minor = record.Extra.GetCommitTime(), record.Extra.GetMajor(), record.Extra.GetMinor()
-	extra.DoubtMillis = record.Extra.GetDoubtMillis()
+	extra.DoubtMillis, extra.LogPlace = record.Extra.GetDoubtMillis(), record.Extra.GetLogPlace()
 	extra.Causes = slices.Concat(stored.Extra.GetCauses(), next.Extra.GetCauses())
 	if record == next {
 		extra.JoinedAfter = seq

@@ -107,12 +107,13 @@ func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) 
 	usual := !unusualTime && !hasLocalPosition && len(req.Causes)+len(req.MissingCauses) == 0 && req.Arrived == now
 	ownTime := commit == 0 && sourceInfo.GetOutbox() != 0
 	namesStream := sourceInfo.GetSeveralStreams() && position.GetGlobal()
-	tellsMore := ownTime || namesStream || c.GetDoubtMillis() != 0 || c.Version != nil || sourceInfo.GetDeletion()
+	tellsOrder := namesStream || sourceInfo.GetLogPlace() != nil
+	tellsMore := ownTime || tellsOrder || c.GetDoubtMillis() != 0 || c.Version != nil || sourceInfo.GetDeletion()
 	if usual && !tellsMore {
 		return e
 	}
 	e.Extra = &statev1.RareEvidence{Causes: req.Causes, MissingCauses: req.MissingCauses, HeldNanos: now - req.Arrived, DoubtMillis: c.GetDoubtMillis()}
-	e.Extra.Deletion = sourceInfo.GetDeletion()
+	e.Extra.Deletion, e.Extra.LogPlace = sourceInfo.GetDeletion(), sourceInfo.GetLogPlace()
 	if namesStream {
 		e.Extra.Stream = hashOfSource(position.GetSource())
 	}
@@ -262,7 +263,7 @@ func minTimeApart(apart int64, a, b *Step) int64 {
 	if apart < 0 { // the difference has overflowed
 		return apart
 	}
-	return max(apart-earlier.ClockUncertainty(), 0)
+	return max(apart-earlier.ClockUncertainty()-earlier.timeCutOff(), 0)
 }
 
 // TimelineStep returns the order evidence of the step in the form by which package timeline sorts steps. seq is the step's sequence number,
@@ -280,13 +281,14 @@ func (st *Step) TimelineStep(seq uint64, tolerance int64) timeline.Step {
 		s.Uncertainty, s.Misdated = st.ClockUncertainty(), r.Misdated
 		s.Versioned, s.Version = st.HasFlag(HasVersion), [2]uint64{r.Major, r.Minor}
 		s.OnlyByVersion = s.Versioned && !st.HasFlag(FromSource)
+		s.Place = timelinePlace(r.LogPlace)
 	}
 	return s
 }
 
 // sameTransaction reports whether two steps are changes of one database transaction.
 func (st *Step) sameTransaction(o *Step) bool {
-	return st.Database != 0 && st.Database == o.Database && st.Happened() == o.Happened()
+	return st.Database != 0 && st.commit().Is(o.commit())
 }
 
 // waitedFor reports whether the step names the request id as a cause, and was stored without it after waiting in vain.
@@ -375,6 +377,9 @@ func (st *Step) timesProveNoOrder(o *Step, c closeStepCriteria) bool {
 	if st.Happened() == 0 || o.Happened() == 0 || !st.hasNearTime(o, c) {
 		return false
 	}
+	if st.logLeavesOpen(o) {
+		return true
+	}
 	oneClock := st.Database != 0 && st.Database == o.Database
 	if oneClock {
 		return st.sameTransaction(o) && st.inOtherStream(&o.OrderEvidence)
@@ -393,6 +398,9 @@ func (st *Step) timesProveNoOrder(o *Step, c closeStepCriteria) bool {
 // times, since a row may have its event time from a column, and be committed long after that.
 func (st *Step) hasNearTime(o *Step, c closeStepCriteria) bool {
 	if timeline.Close(st.Happened(), o.Happened()) || st.mayBeSkewed(o, c) {
+		return true
+	}
+	if st.sameTransaction(o) || st.logLeavesOpen(o) {
 		return true
 	}
 	dated := st.EventTime != 0 && o.EventTime != 0
@@ -460,6 +468,8 @@ func (st *Step) sameReporter(o *Step) bool {
 func (st *Step) whyUnordered(o *Step, c closeStepCriteria) string {
 	bothVersioned := st.Source == ProgramVersionSource && o.Source == ProgramVersionSource
 	switch near := st.IsCloseTo(o, c); {
+	case st.logLeavesOpen(o):
+		return possible.NoLogPlace
 	case !near && (st.hasSourceTolerance() || o.hasSourceTolerance()):
 		return possible.SourceClock
 	case !near, st.mayBeSkewed(o, c):

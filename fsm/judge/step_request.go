@@ -65,10 +65,11 @@ type StepRequest struct {
 	SourceInfo *typesv1.Reading
 }
 
-// Precedes reports whether the requested step happened before the stored step st, by their times. It is false if either has none.
+// Precedes reports whether the requested step happened before the stored step st, by their places in the log of a database, or else by
+// their times. It is false if either has no time.
 func (req *StepRequest) Precedes(st *Step) bool {
 	next := Step{Time: req.Arrived + req.Extra.GetHeldNanos(), StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence}
-	return next.Happened() != 0 && next.Happened() < st.Happened()
+	return next.Happened() != 0 && next.commit().Before(st.commit())
 }
 
 // SetClockUncertainty records in the order evidence that the step may have happened up to millis milliseconds after its event time. If a

@@ -116,7 +116,7 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, 
 			kind |= keyedByID
 		}
 		common := shared[kind]
-		if r.Database != 0 {
+		if r.Database != 0 || r.LogPlace != nil {
 			common = rs.commits.of(kind, common, r, step.EventTime)
 		}
 		if step.Reading == nil && rs.again == 0 {
@@ -193,6 +193,6 @@ func copyShared(to, from *typesv1.Reading) {
 	to.First, to.Last, to.Mapping = from.First, from.Last, from.Mapping
 	to.SkewMillis, to.AllowedSkewMillis = from.SkewMillis, from.AllowedSkewMillis
 	to.Again, to.Recovered, to.SourceTime, to.SeveralStreams = from.Again, from.Recovered, from.SourceTime, from.SeveralStreams
-	to.Database, to.CommitTime = from.Database, from.CommitTime
+	to.Database, to.CommitTime, to.LogPlace = from.Database, from.CommitTime, from.LogPlace
 	to.Outbox, to.Round, to.OtherSources, to.OthersStored = from.Outbox, from.Round, from.OtherSources, from.OthersStored
 }

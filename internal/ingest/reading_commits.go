@@ -20,11 +20,12 @@ type commitReadings struct {
 // of returns the reading plain with the database and the commit of a record. Steps share the result.
 func (c *commitReadings) of(kind int, plain *typesv1.Reading, r *source.Record, eventTime *timestamppb.Timestamp) *typesv1.Reading {
 	var commit int64
-	if eventTime == nil || !eventTime.AsTime().Equal(r.Time) {
+	if r.Database != 0 && (eventTime == nil || !eventTime.AsTime().Equal(r.Time)) {
 		commit = r.Time.UnixNano()
 	}
 	last := &c.last[kind]
-	if last.plain == plain && last.made.Database == r.Database && last.made.CommitTime == commit {
+	sameCommit := last.made.GetDatabase() == r.Database && last.made.GetCommitTime() == commit && last.made.GetLogPlace() == r.LogPlace
+	if last.plain == plain && sameCommit {
 		return last.made
 	}
 	if len(c.spare) == 0 {
@@ -32,7 +33,7 @@ func (c *commitReadings) of(kind int, plain *typesv1.Reading, r *source.Record, 
 	}
 	last.plain, last.made, c.spare = plain, &c.spare[0], c.spare[1:]
 	copyShared(last.made, plain)
-	last.made.Database, last.made.CommitTime = r.Database, commit
+	last.made.Database, last.made.CommitTime, last.made.LogPlace = r.Database, commit, r.LogPlace
 	return last.made
 }
 

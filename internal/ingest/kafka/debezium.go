@@ -47,6 +47,8 @@ type change struct {
 	flat           bool
 	// written is when the connector made the record, in Unix milliseconds. It is 0 if the value does not say.
 	written int64
+	// transaction is the id that the connector adds with provide.transaction.metadata, or empty.
+	transaction string
 }
 
 // open opens a change in Debezium's own envelope.
@@ -81,6 +83,8 @@ func (d *debezium) open(r *kgo.Record, tr *trail) (source.Record, error) {
 			c.written = value.Int()
 		case "source":
 			c.origin = value
+		case "transaction":
+			c.transaction = value.Get("id").Str
 		}
 		o.raw(name.Str, value.Raw)
 	}
@@ -132,7 +136,8 @@ func (d *debezium) read(c *change, tr *trail) (record source.Record, before, aft
 		record.Kind = t.snapshotRow(c, known || tr.Past, tr)
 	} else {
 		t.changed()
-		record.EventID, record.Database = c.id(tr), c.database()
+		record.EventID = c.id(tr)
+		record.Database, record.LogPlace = c.commit()
 		record.Transaction.ID = c.origin.Get("txId").String()
 	}
 	types := d.columnsOf(c.schema)
@@ -216,19 +221,6 @@ func (c *change) time() time.Time {
 		return time.UnixMilli(millis).UTC()
 	}
 	return time.Time{}
-}
-
-// database returns the Record.Database of a change. Only the connector for PostgreSQL is known to give the time of the commit, and
-// only ts_us is fine enough to tell one transaction from the next.
-func (c *change) database() uint32 {
-	if c.origin.Get("connector").Str != "postgresql" || c.origin.Get("ts_us").Int() <= 0 {
-		return 0
-	}
-	server, name := c.origin.Get("name").Str, c.origin.Get("db").Str
-	if server == "" || name == "" {
-		return 0
-	}
-	return source.DatabaseOf(server, name)
 }
 
 // unwrap takes apart what the converter writes with schemas.enable. Other JSON is its own payload.

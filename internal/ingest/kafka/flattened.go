@@ -44,6 +44,7 @@ func (d *debezium) openFlattened(r *kgo.Record, tr *trail) (source.Record, error
 		}
 	}
 	c := &change{Record: r, flat: true, schema: schema, origin: gjson.Parse(origin.String())}
+	c.transaction = c.origin.Get("transaction_id").Str
 	c.op = cmp.Or(c.origin.Get("op").Str, c.origin.Get("debezium-operation").Str)
 	if c.op == "" && row.IsObject() {
 		c.op = "u"
@@ -97,7 +98,9 @@ func (d *debezium) flatTombstone(c *change, tr *trail) (source.Record, error) {
 		return source.Record{}, err
 	}
 	tr.Deleted = hashOf(c.Key) // the tombstone of the delete may be kept too
-	return source.Record{Kind: source.Delete, JSON: flatRow(key.Raw, &added, names), Time: c.time()}, nil
+	record := source.Record{Kind: source.Delete, JSON: flatRow(key.Raw, &added, names), Time: c.time()}
+	record.Database, record.LogPlace = c.commit()
+	return record, nil
 }
 
 // flatRow returns a row with the fields that were added to it. For the key table of a step it also gets source, unless that is a column.

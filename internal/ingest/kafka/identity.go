@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/tidwall/gjson"
 )
 
 // logPositions has the fields of source that locate a change in the log of its database: for
@@ -17,7 +15,6 @@ var logPositions = [][]string{{"lsn"}, {"file", "pos", "row"}, {"change_lsn", "e
 // id identifies a change, which a connector writes again after a crash or a failover. A position in the
 // log alone does not: the rows of one statement may share it. It is empty for other databases.
 func (c *change) id(tr *trail) string {
-	has := func(field string) bool { return c.origin.Get(field).Type != gjson.Null }
 	of := func(fields ...string) string {
 		parts := []string{c.origin.Get("name").Raw, c.origin.Get("table").Raw, c.op, string(c.Key), c.after.Raw}
 		for _, field := range fields {
@@ -28,7 +25,7 @@ func (c *change) id(tr *trail) string {
 	}
 	for _, fields := range logPositions {
 		switch {
-		case !has(fields[0]) || c.flat && slices.ContainsFunc(fields, func(field string) bool { return !has(field) }):
+		case !c.has(fields[0]) || c.flat && slices.ContainsFunc(fields, func(field string) bool { return !c.has(field) }):
 		// File and position differ on each server. But releases up to 5a22e39 have identified changes by them, which may come again.
 		case fields[0] == "file" && c.origin.Get("gtid").Str != "" && (c.flat || c.origin.Get("ts_ms").Int() >= tr.Upgraded):
 			id := of("db", "gtid")
@@ -38,7 +35,7 @@ func (c *change) id(tr *trail) string {
 		}
 	}
 	// The changes in a transaction of MongoDB share their time, and nothing tells equal ones apart.
-	if c.ofMongoDB() && !c.flat && has("ord") && !has("txnNumber") {
+	if c.ofMongoDB() && !c.flat && c.has("ord") && !c.has("txnNumber") {
 		return of("db", "collection", "ts_ms", "ord")
 	}
 	return ""

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/ingest/schema"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // A Source reads records.
@@ -145,8 +146,10 @@ type Record struct {
 	EventID string
 	// Time is when the event happened, or zero if the source does not know.
 	Time time.Time
-	// Database is set, by DatabaseOf, if the record is a change of a database and Time is that of its commit, to the microsecond.
+	// Database is set, by DatabaseOf, if the record is a change of a database and has the order of its commit: Time is that of the commit,
+	// to the microsecond, or LogPlace tells it. LogPlace is empty, and not nil, for a change that has neither.
 	Database uint32
+	LogPlace *typesv1.LogPlace
 	// Transaction is that of a change of a database, as far as the source knows it.
 	Transaction Transaction
 	// Incomplete says what the record lacks of the Needs. It is mapped as it is, and counted as not checked.

@@ -32,7 +32,8 @@ func checkKnown(what string, m proto.Message) error {
 func checkKnownStep(r *spexv1.TransitionRequest) error {
 	senderIsKnown := r.Sender == nil || len(r.Sender.ProtoReflect().GetUnknown()) == 0
 	transactionIsKnown := r.Transaction == nil || len(r.Transaction.ProtoReflect().GetUnknown()) == 0
-	if !senderIsKnown || !transactionIsKnown {
+	placeIsKnown := r.Reading.GetLogPlace() == nil || len(r.Reading.LogPlace.ProtoReflect().GetUnknown()) == 0
+	if !senderIsKnown || !transactionIsKnown || !placeIsKnown {
 		return checkKnown("the step", r)
 	}
 	if len(r.ProtoReflect().GetUnknown()) == 0 && r.QuietUntil == nil && (r.Position == nil || len(r.Position.ProtoReflect().GetUnknown()) == 0) &&

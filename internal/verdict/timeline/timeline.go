@@ -9,8 +9,9 @@ import (
 	"slices"
 )
 
-// Step is the evidence about when a step happened. Causes are the strongest evidence, then the order within one source, then the times. So
-// a ship that names pay as its cause follows pay, even if its time is earlier. Times are Unix nanoseconds, and durations nanoseconds.
+// Step is the evidence about when a step happened. Causes are the strongest evidence, then the order within one source, then that in the
+// log of a database, then the times. So a ship that names pay as its cause follows pay, even if its time is earlier. Times are Unix
+// nanoseconds, and durations nanoseconds.
 type Step struct {
 	// Seq is the sequence number of the step, which it got when it arrived.
 	Seq uint64
@@ -24,9 +25,11 @@ type Step struct {
 	// their arrival proves nothing.
 	OnlyByVersion bool
 	Version       [2]uint64
-	// Database identifies the database of a committed change, and is 0 for other steps. Commit is the time of the commit.
+	// Database identifies the database of a committed change, and is 0 for other steps. Commit is the time of the commit. If the change has
+	// a Place, that tells its order and its transaction, and Commit may be too early.
 	Database uint16
 	Commit   int64
+	Place    LogPlace
 	// Time is when the step happened by the clock of its sender. NotAfter is the earlier of that and its arrival.
 	Time, NotAfter int64
 	// Tolerance is how far the clock of its sender may be behind the others.
@@ -65,6 +68,9 @@ func (s *Step) Follows(o *Step, arrivedLater bool) bool {
 	case slices.Contains(o.Causes, s.Seq):
 		return false
 	case s.Source == 0, s.Source != o.Source:
+		if order, _ := s.commit().CompareInLog(o.commit()); order != 0 {
+			return order > 0
+		}
 		return s.Misdated && !o.Misdated && arrivedLater
 	case s.Versioned && o.Versioned && s.Version != o.Version:
 		return slices.Compare(s.Version[:], o.Version[:]) > 0
@@ -73,9 +79,7 @@ func (s *Step) Follows(o *Step, arrivedLater bool) bool {
 }
 
 // SameTransaction reports whether two steps are changes of one database transaction.
-func (s *Step) SameTransaction(o *Step) bool {
-	return s.Database != 0 && s.Database == o.Database && s.Commit == o.Commit
-}
+func (s *Step) SameTransaction(o *Step) bool { return s.Database != 0 && s.commit().Is(o.commit()) }
 
 // Near reports whether a wrong clock may be the only reason why s has an earlier time than o. That is never so for two changes of one
 // database, which has one clock.
@@ -153,7 +157,7 @@ func arrangeBySorting(steps []Step) []int {
 		s := &steps[i]
 		// Many steps name the beginning as their cause, which counts only if the beginning is among them.
 		causesCount := s.Seq == 1 || slices.ContainsFunc(s.Causes, func(cause uint64) bool { return cause > 1 })
-		onlyVersions := s.Source == steps[0].Source && (s.Source == 0 || s.OnlyByVersion)
+		onlyVersions := s.Source == steps[0].Source && (s.Source == 0 || s.OnlyByVersion) && s.Place.Log == 0
 		if causesCount || !onlyVersions || s.Misdated || s.Choice&AsArrived != 0 {
 			return nil
 		}
