@@ -43,6 +43,8 @@ type callerAndDropReason struct {
 	// dropped is the outcome that says why the request's step was not checked, wholly or in part. It is ledger.Unaccounted, the zero value,
 	// if no code has given a reason. It is ledger.Held for a held step, which is counted only when its wait ends.
 	dropped ledger.Outcome
+	// detail says more about that reason in a sentence, or is empty.
+	detail string
 }
 
 // active reports whether the shard counts what became of each request. It does from feature.Accounts on, except in a dry run, where nobody
@@ -179,6 +181,9 @@ func (oc *requestOutcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) 
 			s.judge.Ledger.Await(k, ledger.Awaited{Hash: eventHash(c), At: s.machine.Now}, example)
 		default:
 			s.judge.Ledger.Count(k, 1, s.machine.Now, example)
+		}
+		if oc.current.detail != "" {
+			s.judge.Ledger.Describe(k, oc.current.detail)
 		}
 	}
 }

@@ -359,6 +359,7 @@ func (s *Shard) applyPrune(c *statev1.PruneInstance) machine.Result {
 		return machine.Result{Value: res}
 	}
 	res.Pruned = true
+	s.countEarlyPruning(rec)
 	s.judge.CountInstanceEnd(rec, impact.Pruned)
 	s.judge.Report(&statev1.ReportRecord{
 		Kind: typesv1.ReportKind_REPORT_KIND_PRUNED, Spec: rec.Spec.Proto(), Step: ref.Proto(),

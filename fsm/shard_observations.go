@@ -259,6 +259,7 @@ func (s *Shard) observe(key machine.Key, rec *judge.InstanceRecord, c *statev1.S
 		if s.machine.Level >= feature.EventTime { // report deadlines from before the deletion that still wait for a watermark
 			s.fireDeadlines(rec, cmp.Or(req.EventTime, req.Arrived))
 		}
+		s.countEarlyDeletion(rec, c)
 		s.judge.WithdrawPurge(rec, o.GetReading(), &req)
 		return s.storeNoStep(key, rec, c, req, judge.EffectForgotten)
 	}
@@ -272,7 +273,11 @@ func (s *Shard) observe(key machine.Key, rec *judge.InstanceRecord, c *statev1.S
 	if redated {
 		s.storeRecord(rec)
 	}
-	return p.take(&req)
+	res := p.take(&req)
+	if effectOf(res) == judge.EffectUnchanged {
+		s.doubtRepeat(rec, version, c, req.Arrived)
+	}
+	return res
 }
 
 // beginObserved begins or adopts the unknown instance of an observation, and judges the step that the source's record means after that, if
@@ -314,6 +319,7 @@ func (s *Shard) beginObserved(key machine.Key, rec *judge.InstanceRecord, c *sta
 		return machine.Result{Err: err}
 	}
 	if ended != "" && len(rest) == 0 {
+		s.doubtRepeat(rec, version, c, req.Arrived)
 		return s.storeNoStep(key, rec, c, req, judge.EffectUnchanged)
 	}
 	next := s.recordForNewInstance(key, rec, version, rules.Data(o.GetMeta()).Normal(), o.GetEventClock())
@@ -332,7 +338,11 @@ func (s *Shard) beginObserved(key machine.Key, rec *judge.InstanceRecord, c *sta
 	}
 	s.judge.NoteClaim(&req.OrderEvidence, version, c, continues)
 	p := s.pipelineFor(next, version, nil)
-	res := p.finish(p.judgePlanned(append([]judge.StepFromObservation{first}, rest...), req), &req)
+	judged := p.judgePlanned(append([]judge.StepFromObservation{first}, rest...), req)
+	if ended == "" {
+		s.judge.CountUnaskedAdoption(next, o.GetReading())
+	}
+	res := p.finish(judged, &req)
 	s.instanceBegan(next, first.T.To)
 	return res
 }

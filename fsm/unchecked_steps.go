@@ -47,6 +47,8 @@ var uncheckedTexts = map[ledger.Outcome]string{
 	ledger.MaybeRepeated:  "The step is dropped, and counts as not checked: its row may have counted before.",
 	ledger.TooLate:        "The step came too late to take its place, so its order is not checked: send steps sooner.",
 	ledger.DataDiffers:    "A service and a source have reported the step with different data. Spex has checked the values of only one of them.",
+	ledger.DeletedEarly:   "The instance is deleted, and its open deadline or timeout is not checked.",
+	ledger.SameState:      "The step only repeats the state, and is not checked: name its action, which rules need.",
 	ledger.NoEarlierState: "The change has only adopted the instance, and is not checked: nothing tells the state before it.",
 }
 

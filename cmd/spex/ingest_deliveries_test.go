@@ -215,30 +215,37 @@ func (r deliveryRun) asFiles() {
 
 // asTopics has a backlog in a topic for each service, with two partitions.
 func (r deliveryRun) asTopics() {
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "t0", "t1", "t2"))
-	if err != nil {
-		r.Fatal(err)
-	}
-	defer broker.Close()
-	producer, err := kgo.NewClient(kgo.SeedBrokers(broker.ListenAddrs()...))
-	if err != nil {
-		r.Fatal(err)
-	}
-	defer producer.Close()
 	var records []*kgo.Record
 	for _, e := range r.events {
 		value, _ := json.Marshal(e)
 		records = append(records, &kgo.Record{Topic: fmt.Sprint("t", serviceOf(e)), Key: []byte(e.Parcel), Value: value})
 	}
-	if err := producer.ProduceSync(r.Context(), records...).FirstErr(); err != nil {
-		r.Fatal(err)
-	}
-	r.writeMapping(fmt.Sprintf("{kafka: {brokers: [%q], topics: [t0, t1, t2]}}", broker.ListenAddrs()[0]))
+	r.ingestTopics(records, []string{"t0", "t1", "t2"}, func(broker string) {
+		r.writeMapping(fmt.Sprintf("{kafka: {brokers: [%q], topics: [t0, t1, t2]}}", broker))
+	})
+}
 
-	ctx, stop := context.WithCancel(r.Context())
+// ingestTopics puts records into topics with two partitions each, and runs the mapping m.yaml until it has read them.
+func (s session) ingestTopics(records []*kgo.Record, topics []string, writeMapping func(broker string)) {
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, topics...))
+	if err != nil {
+		s.Fatal(err)
+	}
+	defer broker.Close()
+	producer, err := kgo.NewClient(kgo.SeedBrokers(broker.ListenAddrs()...))
+	if err != nil {
+		s.Fatal(err)
+	}
+	defer producer.Close()
+	if err := producer.ProduceSync(s.Context(), records...).FirstErr(); err != nil {
+		s.Fatal(err)
+	}
+	writeMapping(broker.ListenAddrs()[0])
+
+	ctx, stop := context.WithCancel(s.Context())
 	var output bytes.Buffer
 	var running sync.WaitGroup
-	app := &cli.App{Stdout: &bytes.Buffer{}, Stderr: &output, Env: func(key string) string { return r.sh.env[key] }, Now: time.Now}
+	app := &cli.App{Stdout: &bytes.Buffer{}, Stderr: &output, Env: func(key string) string { return s.sh.env[key] }, Now: time.Now}
 	running.Go(func() { run(ctx, app, fields("ingest m.yaml")) })
 	committed := func() (n int64) {
 		if group := broker.GroupInfo("spex-m"); group != nil {
@@ -258,9 +265,9 @@ func (r deliveryRun) asTopics() {
 	stop()
 	running.Wait()
 	if committed() < int64(len(records)) {
-		r.Fatalf("ingest has committed %d of %d records:\n%s", committed(), len(records), &output)
+		s.Fatalf("ingest has committed %d of %d records:\n%s", committed(), len(records), &output)
 	}
-	r.says("ingest release m", 0)
+	s.says("ingest release m", 0)
 }
 
 // listedParcel is an element of spex instance list.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/possible"
@@ -61,6 +62,22 @@ func (j *Judge) MayBeAtFault(in *Instance, until int64) bool {
 	due, expects := rules.Next(in.Rules)
 	_, timesOut := j.PastDeadline(TimeoutDeadline, in, until)
 	return in.HasFindings() || in.Deviations != nil || expects && due < until || timesOut
+}
+
+// AwaitsStep reports whether an instance has a deadline or a timeout that has yet to pass. The transition timeout of a finished instance
+// does not count.
+func (j *Judge) AwaitsStep(in *Instance) bool {
+	version := j.Spec(in.Spec)
+	_, timedByRules := rules.Next(in.Rules)
+	_, timed := j.DeadlineOf(TimeoutDeadline, in)
+	mayTimeOut := (timed || timedByRules) && j.TerminalStatusOf(version, in.State) < UnconfirmedEnd
+	return mayTimeOut || version.RuleSet.HasPendingDeadline(in.Rules, in.State)
+}
+
+// RestartsTimeout reports whether an action that keeps a state restarts the transition timeout.
+func (sv *SpecVersionState) RestartsTimeout(state, action string) bool {
+	timed := sv.TimeSettings.Timeout > 0 && !sv.RuleSet.OwnsTimeout(nil, state)
+	return timed && !sv.Table().MakesNoProgress(model.Transition{From: state, Action: action, To: state})
 }
 
 // PastDeadline returns when an instance's deadline of the given kind falls due. The result over is set if that is before now, and such

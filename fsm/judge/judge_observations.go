@@ -349,4 +349,25 @@ func (j *Judge) withdrawAdoption(in *Instance) {
 	if j.Entry.Level >= feature.ListedOnce {
 		j.Ledger.Withdraw(ledger.OutcomeKey(in.Spec.Namespace, in.Spec.Name, "", ledger.Adopted), 1)
 	}
+	if in.History.Has(1) && in.History.At(1).Extra.GetUnasked() {
+		j.Ledger.Withdraw(ledger.OutcomeKey(in.Spec.Namespace, in.Spec.Name, "", ledger.AdoptedUnasked), 1)
+	}
+}
+
+// CountUnaskedAdoption counts the instance of rec as not checked if a mapping has just adopted it after its initial state, and only because
+// that is the default. r is what the mapping tells about the record. A row that is known to have existed was seen before.
+func (j *Judge) CountUnaskedAdoption(rec *InstanceRecord, r *typesv1.Reading) {
+	in := rec.Live
+	unasked := j.Entry.Level >= feature.ListedDrops && r.GetUnasked() && !r.GetExisted()
+	if !unasked || !in.Adopted || !in.History.Has(1) {
+		return
+	}
+	first := *in.History.At(1)
+	if first.T.To == j.Spec(in.Spec).Definition.GetInitialState() {
+		return
+	}
+	first.EditExtra().Unasked = true
+	in.History.Set(1, first)
+	example := &statev1.ReportRecord{Time: j.Entry.Now, Step: in.Ref(rec.Key).Proto(), EventTime: first.EventTime}
+	j.Ledger.CountOne(ledger.OutcomeKey(in.Spec.Namespace, in.Spec.Name, "", ledger.AdoptedUnasked), j.Entry.Now, example)
 }

@@ -41,6 +41,9 @@ const (
 	misread
 	// remapped: the record was read before with another mapping.
 	remapped
+	// untimed: the record has become steps that lack the time which deadlines need.
+	untimed
+	emptied
 	fates
 )
 
@@ -61,6 +64,10 @@ func (f fate) reason() string {
 		return "edited"
 	case unknownValue:
 		return "unknown_value"
+	case untimed:
+		return "no_time"
+	case emptied:
+		return "emptied"
 	}
 	return "unaccounted"
 }

@@ -20,6 +20,7 @@ const (
 	seeLog         = "The log of spex ingest says more."
 	seeAside       = "It stays in the table: see 'spex outbox refused'."
 	detailMisread  = "Amounts such as 2.000 were read with a decimal point before their field showed a decimal comma. Give the mapping a decimal_mark."
+	noteUntimed    = "not checked: deadlines and timeouts count from when a record is read: give each step of the mapping a time"
 	detailRemapped = "Records were read before with another mapping, and count as they were mapped then. Use --read-again to judge them anew."
 )
 
@@ -63,6 +64,7 @@ func (p *Pipeline) countRecord(r *source.Record, requests []*spexv1.TransitionRe
 		e.of = fingerprintOf(r)
 	}
 	p.books.close(e)
+	p.countUntimedLocked(r, steps)
 	if n := p.mapper.Misread(); n > p.misread {
 		amounts := p.entryOf(misread, r, detailMisread)
 		amounts.of = fingerprintOf(r).with("misread", n)
@@ -70,6 +72,21 @@ func (p *Pipeline) countRecord(r *source.Record, requests []*spexv1.TransitionRe
 		p.misread = n
 	}
 	return e
+}
+
+// countUntimedLocked counts a record whose steps lack the time that deadlines or timeouts need. The check of an export says that itself.
+func (p *Pipeline) countUntimedLocked(r *source.Record, steps []*spexv1.TransitionRequest) {
+	canHaveTime := r.Kind == source.Change && r.Ready == nil
+	if !canHaveTime || p.Export != nil || !p.readings.listsDrops.Load() {
+		return
+	}
+	e := p.entryOf(untimed, r, "")
+	e.spec = p.mapper.Untimed(steps)
+	if e.spec != "" {
+		p.sayOnce(noteUntimed, "first", mapping.PlaceOf(r))
+		e.of = fingerprintOf(r).with("untimed")
+		p.books.add(e, 1)
+	}
 }
 
 func (p *Pipeline) entryOf(f fate, r *source.Record, detail string) entry {
@@ -90,7 +107,9 @@ func describeBad(what string, why error) string {
 	return what + " cannot be read or mapped. " + seeLog
 }
 
-var doubtFates = map[mapping.DoubtKind]fate{mapping.Edited: edited, mapping.UnknownValue: unknownValue, mapping.Orphan: orphaned}
+var doubtFates = map[mapping.DoubtKind]fate{
+	mapping.Edited: edited, mapping.UnknownValue: unknownValue, mapping.Orphan: orphaned, mapping.Emptied: emptied,
+}
 
 // doubtLocked logs the first doubt with each detail, and returns its entry. A record that cannot be read again has the key of the
 // doubt as its input, so that a mapping which ignores it on purpose ends the doubt.

@@ -56,6 +56,7 @@ func (p sink) sweep(ctx context.Context, gone source.Gone, lacksRow func(id stri
 			return false, err
 		}
 		n++
+		p.readings.attachSwept(step)
 		p.books.receive()
 		p.books.close(entry{fate: passed})
 		p.count(func(c *Counts) { c.Steps++ })

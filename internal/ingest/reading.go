@@ -19,6 +19,7 @@ const (
 	inOrder
 	sourceTime
 	keyedByID
+	unasked
 	allReadings
 )
 
@@ -29,6 +30,8 @@ type readings struct {
 	again int64
 	// severalStreams is set if the steps of an instance may be read in any order among several topics, partitions or files.
 	severalStreams bool
+	// listsDrops is set if the cluster has feature.ListedDrops, and so knows the fields of that level.
+	listsDrops atomic.Bool
 	// shared has the messages that steps share.
 	shared atomic.Pointer[[allReadings]*typesv1.Reading]
 	// commits and rows belong to attach.
@@ -58,6 +61,7 @@ func (rs *readings) begin(recovered int64) {
 	for i := range all {
 		all[i] = &typesv1.Reading{First: i&firstStep != 0, Last: i&lastStep != 0, Mapping: rs.mapping.Checksum, Again: rs.again, Recovered: recovered}
 		all[i].SourceTime, all[i].SeveralStreams = i&sourceTime != 0, rs.severalStreams && i&keyedByID == 0
+		all[i].Unasked = i&unasked != 0
 		if skew := rs.mapping.ClockSkew; i&inOrder == 0 {
 			all[i].SkewMillis, all[i].AllowedSkewMillis = uint64(skew.Any.Milliseconds()), uint64(skew.Allowed.Milliseconds())
 		}
@@ -115,6 +119,9 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, 
 		if isKeyedBy(r, step, ofRows) {
 			kind |= keyedByID
 		}
+		if rs.isUnasked(step) {
+			kind |= unasked
+		}
 		common := shared[kind]
 		if r.Database != 0 || r.LogPlace != nil {
 			common = rs.commits.of(kind, common, r, step.EventTime)
@@ -124,6 +131,9 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, 
 			continue
 		}
 		step.Reading = merged(common, step.Reading)
+		if !rs.listsDrops.Load() {
+			step.Reading.Loops = nil
+		}
 		if rs.again == 0 {
 			continue
 		}
@@ -134,6 +144,17 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, 
 			rs.latest = max(rs.latest, step.EventTime.AsTime().UnixNano())
 		}
 	}
+}
+
+// attachSwept gives a reading to the step for an instance whose row is gone without a record, if Spex needs one.
+func (rs *readings) attachSwept(step *spexv1.TransitionRequest) {
+	if rs.isUnasked(step) {
+		step.Reading = rs.shared.Load()[inOrder|keyedByID|unasked]
+	}
+}
+
+func (rs *readings) isUnasked(step *spexv1.TransitionRequest) bool {
+	return rs.listsDrops.Load() && rs.mapping.Unasked(step)
 }
 
 // isKeyedBy reports whether the id of an instance, perhaps without a prefix, has chosen the stream of a record. No other stream then has
@@ -181,7 +202,7 @@ func (rs *readings) endsEarly() bool {
 
 // merged returns a shared reading with what the mapping has said about a step, which may be nil. proto.Merge takes much longer.
 func merged(shared, own *typesv1.Reading) *typesv1.Reading {
-	r := &typesv1.Reading{Existed: own.GetExisted(), EarlierState: own.GetEarlierState(), Skipped: own.GetSkipped()}
+	r := &typesv1.Reading{Existed: own.GetExisted(), EarlierState: own.GetEarlierState(), Skipped: own.GetSkipped(), Loops: own.GetLoops()}
 	r.Deletion, r.FinishedIn, r.WholeHistory = own.GetDeletion(), own.GetFinishedIn(), own.GetWholeHistory()
 	r.RowTime, r.RowTimeIsCreation, r.FallbackTime = own.GetRowTime(), own.GetRowTimeIsCreation(), own.GetFallbackTime()
 	copyShared(r, shared)
@@ -190,7 +211,7 @@ func merged(shared, own *typesv1.Reading) *typesv1.Reading {
 
 // copyShared copies the fields that steps may share.
 func copyShared(to, from *typesv1.Reading) {
-	to.First, to.Last, to.Mapping = from.First, from.Last, from.Mapping
+	to.First, to.Last, to.Mapping, to.Unasked = from.First, from.Last, from.Mapping, from.Unasked
 	to.SkewMillis, to.AllowedSkewMillis = from.SkewMillis, from.AllowedSkewMillis
 	to.Again, to.Recovered, to.SourceTime, to.SeveralStreams = from.Again, from.Recovered, from.SourceTime, from.SeveralStreams
 	to.Database, to.CommitTime, to.LogPlace = from.Database, from.CommitTime, from.LogPlace

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -72,6 +73,7 @@ func (d *destination) wentBack() int64 { return max(d.restoredTo, d.recovered) }
 func (p *Pipeline) meet(v *spexv1.GetVersionResponse) {
 	p.destination = destination{v.GetClusterId(), p.Namespace, v.GetRestoredTo(), v.GetRecovered(), p.readings.again}
 	p.readings.begin(p.destination.recovered)
+	p.readings.listsDrops.Store(v.GetClusterFeatureLevel() >= feature.ListedDrops)
 	p.recognised.Store(new(time.Now()))
 }
 
@@ -88,6 +90,7 @@ func (p *Pipeline) recognise(ctx context.Context) error {
 		p.fail(errOtherCluster)
 		return errOtherCluster
 	}
+	p.readings.listsDrops.Store(v.GetClusterFeatureLevel() >= feature.ListedDrops)
 	p.recognised.Store(&asked)
 	return nil
 }

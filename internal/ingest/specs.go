@@ -22,8 +22,8 @@ const (
 	specsShare = 20
 )
 
-// specs keeps the Mapper of a run up to date with the specifications, whose types say how values are read. It asks when a record
-// comes, so a quiet source costs nothing. It is for one goroutine at a time.
+// specs keeps the Mapper of a run up to date with the specifications, which say how values are read and what checks need. It asks when a
+// record comes, so a quiet source costs nothing. It is for one goroutine at a time.
 type specs struct {
 	cluster Cluster
 	mapping *mapping.Mapping
@@ -35,7 +35,7 @@ type specs struct {
 	said  map[string]bool
 	// versions has the newest version of each specification that the last fetch could read.
 	versions map[string]uint64
-	// due is when to ask again. It is zero if the mapping has no use for types.
+	// due is when to ask again. It is zero if the records are steps already.
 	due time.Time
 }
 
@@ -73,7 +73,7 @@ func (s *specs) fetch(ctx context.Context) (failure error) {
 			s.use(name, def)
 		}
 	}
-	if s.mapping.HasFields() {
+	if len(s.mapping.Steps) > 0 {
 		s.due = time.Now().Add(max(specsFresh, specsShare*time.Since(began)))
 	}
 	return failure

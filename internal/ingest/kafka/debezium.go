@@ -121,8 +121,7 @@ func (d *debezium) read(c *change, tr *trail) (record source.Record, before, aft
 	switch c.op {
 	case "c", "u", "r", "d":
 	case "t":
-		d.log.Warn("a table was truncated: its instances stay in Spex", c.place()...)
-		return record, "", "", nil
+		return source.Record{Kind: source.Truncate}, "null", "null", nil
 	case "m":
 		return record, "", "", nil // a message in the database's log
 	default:

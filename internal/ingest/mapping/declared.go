@@ -23,13 +23,16 @@ type declared struct {
 	// actions and states are sorted.
 	actions, states []string
 	types           map[string]typesv1.DataType
+	table           *lookup.Table
+	// loops has the results of Mapper.loopsOf.
+	loops map[loopsKey][]string
 }
 
 func declaredIn(def *typesv1.Specification) *declared {
 	if compiled, err := compile.Specification(def); err == nil { // the rules of a later release stay without programs
 		def = compiled
 	}
-	d := &declared{Specification: def, types: map[string]typesv1.DataType{}}
+	d := &declared{Specification: def, types: map[string]typesv1.DataType{}, table: lookup.New(def), loops: map[loopsKey][]string{}}
 	actions, states := map[string]bool{}, map[string]bool{}
 	for _, t := range def.GetTransitions() {
 		actions[t.GetAction()], states[t.GetFrom()], states[t.GetTo()] = true, true, true

@@ -76,7 +76,7 @@ func (m *Mapping) StepOfGone(in *spexv1.Instance, gone source.Gone) *spexv1.Tran
 	if end == nil || in.State == d.State {
 		return nil
 	}
-	step := &spexv1.TransitionRequest{Spec: in.Spec, Id: in.Id, Position: end, SkipUnknown: true}
+	step := &spexv1.TransitionRequest{Spec: in.Spec, Id: in.Id, Position: end, SkipUnknown: true, EventTime: timestampOf(gone.Time)}
 	switch {
 	case gone.Gap && d.State != "":
 		step.Resync, step.ToState = true, d.State

@@ -114,6 +114,10 @@ func (p *Mapper) stepsOf(r *source.Record, find Lookup) (_ []*spexv1.TransitionR
 	}
 	p.noteRecord(p.record.JSON)
 	p.origin, p.children = origin{}, nil
+	if r.Kind == source.Truncate {
+		p.Outcome = p.truncation(r)
+		return nil, nil
+	}
 	wanted := false
 	var failed []*Step
 	for i, s := range p.m.Steps {
@@ -191,6 +195,7 @@ func (p *Mapper) step(s *Step, r *source.Record) *spexv1.TransitionRequest {
 		p.change(step, s)
 		p.addProvenance(step, s)
 		p.noteExisted(step, s, r)
+		p.noteLoops(step, s)
 		if step.Begins && r.MayHaveExisted {
 			step.Begins, step.Adopt = false, true
 		}

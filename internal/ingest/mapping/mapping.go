@@ -41,8 +41,10 @@ type Mapping struct {
 	Checksum uint32
 
 	// notation is what the mapping says about times and amounts.
-	notation             eventlog.Notation
-	overrides            Overrides
+	notation  eventlog.Notation
+	overrides Overrides
+	// asksToAdopt is set if the mapping says "unknown: adopt".
+	asksToAdopt          bool
 	sourceAt, onDeleteAt Place
 }
 
@@ -160,9 +162,4 @@ func (m *Mapping) Specs() (names []string) {
 		}
 	}
 	return names
-}
-
-// HasFields reports whether a step has data or meta.
-func (m *Mapping) HasFields() bool {
-	return slices.ContainsFunc(m.allSteps(), func(s *Step) bool { return len(s.data)+len(s.meta) > 0 })
 }

@@ -41,6 +41,8 @@ const (
 	UnknownValue
 	// Orphan is for an existing row whose instance has no row.
 	Orphan
+	// Emptied is for a table that was emptied, and whose instances stay.
+	Emptied
 )
 
 // KeyOf returns a checksum of some names, which is not 0. Spex keeps it.

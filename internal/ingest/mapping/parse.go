@@ -89,7 +89,7 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 			steps = value
 		case "unknown":
 			word, err = p.oneOf("unknown", value, string(Adopt), string(Skip), string(Hold))
-			m.Unknown = Unknown(word)
+			m.Unknown, m.asksToAdopt = Unknown(word), word == string(Adopt)
 		case "on_delete":
 			m.onDeleteAt = p.place(key)
 			m.OnDelete, err = p.onDelete(value)

@@ -323,7 +323,7 @@ func (d *decoder) finish(ctx context.Context) error {
 		clear(d.truncated)
 		return nil
 	}
-	gone := source.Gone{Gap: d.gapEnd != 0 || d.sceptic.doubt() != source.NoDoubt}
+	gone := source.Gone{Gap: d.gapEnd != 0 || d.sceptic.doubt() != source.NoDoubt, Time: d.commit.time}
 	var names []string
 	for t, position := range d.truncated {
 		gone.Before, names = append(gone.Before, position), append(names, t.String())

@@ -1,6 +1,9 @@
 package source
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // An Inventory is a Sink that can look at what Spex has from this mapping. A source that
 // keeps nothing of its own needs it to tell a gap from a first start, and to report
@@ -30,6 +33,8 @@ type Gone struct {
 	Former func(stream string) bool
 	// Gap is set if nobody knows in which state the entities were deleted. Then nothing is judged.
 	Gap bool
+	// Time is when they were deleted, or zero if nobody knows.
+	Time time.Time
 }
 
 // A Sampler is an Inventory that can tell a source without a memo what an earlier release has read.

@@ -189,6 +189,8 @@ const (
 	// Delete says that the entity is gone. JSON has its key under before, and after is
 	// null. The mapping's on_delete decides what follows.
 	Delete
+	// Truncate says that all rows of a table are gone, in a source that cannot tell which. JSON names the table under source.
+	Truncate
 )
 
 // A Position orders the records of one entity within a stream: by Offset, then by Index.
