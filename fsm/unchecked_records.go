@@ -78,5 +78,6 @@ func loopsOf(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *stat
 	case o.GetMode() >= statev1.Observation_MODE_BEGINS && !o.GetReading().GetWholeHistory():
 		return nil
 	}
-	return version.Table().Loops(c.GetToState(), c.GetData() != "")
+	// A program that sends data without an action only tells the values that rules read as previous ones.
+	return version.Table().Loops(c.GetToState(), judge.FromLog(c) && c.GetData() != "")
 }
