@@ -323,7 +323,7 @@ var guides = map[string]guide{
 	DeletedEarly: {
 		task: taskReport, group: groupSource, marks: eventMarks, unit: "instance",
 		title: "instances were removed with an open deadline or timeout", clause: "{amount} removed before a deadline",
-		advice: "Find out why they were removed. If that is normal, list all states in which rows are deleted under 'forget_in' in the mapping.",
+		advice: "Find out why, and if that is normal, list all states in which rows are deleted under 'forget_in' in the mapping.",
 		more:   "If they were pruned, raise prune_timeout above transition_timeout, or list the prunable_states. " + thenMark,
 	},
 	SameState: {
