@@ -237,7 +237,11 @@ func (s *openFaultFinder) isFaultInAnyOrder(f faultKey, i int) bool {
 	if s.level >= feature.EarlierRivals && !s.isStoredFault(f) && s.mayRaceWithOlderStep(i) {
 		return false
 	}
-	readsState := f.rule == "" || s.version.RuleSet.ReadsAnyState(f.rule) || s.hasDerived
+	// Whether a forbidden step opens a deadline depends on the state. A step that is ranked against the times may be forbidden by them.
+	mayBeForbidden := st.Verdict != typesv1.Verdict_VERDICT_OK || s.stored.OrderUnknown
+	opensByState := f.isDeadline() && mayBeForbidden && s.level >= feature.OnlyAhead
+	ruleReadsState := f.rule == "" || s.version.RuleSet.ReadsAnyState(f.rule)
+	readsState := ruleReadsState || opensByState || s.hasDerived
 	byValues := f.kind == rules.Broken && f.seq > s.in.Migrated && (!readsState || s.statesAreProved())
 	// In another order, a missing step may explain a fault in a total.
 	lacksTotals := len(s.in.Missing) > 0 && s.version.RuleSet.HasTotals(f.rule)

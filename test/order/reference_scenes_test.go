@@ -46,6 +46,13 @@ var silence = scene{"a silence", func(l *life) bool {
 	return true
 }}
 
+// Another process reports the beginning once more. Later steps may overtake its report.
+var secondBeginning = scene{"a second beginning", func(l *life) bool {
+	l.pause(2*time.Second, reference.Beginning)
+	l.Steps[len(l.Steps)-1].Arrived += l.dice.upTo(pick(l.dice, time.Millisecond, 10*time.Second))
+	return true
+}}
+
 // In a stall, the last step before a silence arrives only after the deadlines have passed.
 var stall = scene{"a stall", func(l *life) bool {
 	steps := l.find(1, func(steps ...reference.Step) bool { return l.isCorrect(steps...) && !isTable(steps[0].Process) })

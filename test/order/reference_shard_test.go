@@ -94,6 +94,11 @@ func (h *hearing) deliver(st reference.Step) {
 			Namespace: namespace, Id: lifeID, Spec: h.specification.Name, SpecVersion: h.version(), Adopt: true, ToState: h.Start.State(),
 			EventTime: timestamppb.New(h.start.Add(st.Time)),
 		}, nil))
+	case st.Action == reference.Beginning:
+		h.propose(api.StepCommand(&spexv1.TransitionRequest{
+			Namespace: namespace, Id: lifeID, Spec: h.specification.Name, SpecVersion: h.version(), Begins: true,
+			EventTime: timestamppb.New(h.start.Add(st.Time)),
+		}, nil))
 	case st.Action == reference.Restore:
 		h.machines.restoreFrom(false)
 	case st.Action == reference.Recovery:

@@ -27,6 +27,7 @@ var (
 	scenesOfHoles    = []scene{mistake, mistake, mistake, silence, hole, hole, mistakeNearHole, race, clash}
 	scenesOfLosses   = []scene{mistake, mistake, mistake, silence, race, clash, hole, skippedRecord, restoreWithLoss, recovery, lostCause}
 	scenesOfFaults   = []scene{mistake, mistake, mistake, silence, race, clash}
+	scenesOfOrders   = []scene{mistake, mistake, mistake, silence, race, clash, secondBeginning}
 	scenesOfCalls    = []scene{mistake, mistake, silence, stall, race, race, slowClock, clash}
 )
 
@@ -36,6 +37,9 @@ var settings = []setting{
 	{name: "bursts", lives: 40, steps: 2, scenesApart: 1, scenes: []scene{burst, handovers}, tangled: true, only: &reference.Loan},
 	{name: "hard-bursts", lives: 60, steps: 2, scenesApart: 1, scenes: []scene{burst, handovers}, tangled: true},
 	{name: "trades", lives: 3, steps: 10, scenesApart: 8, scenes: []scene{trade}, only: &reference.Card},
+	{name: "orders", lives: 24, steps: 10, scenesApart: 1, scenes: scenesOfOrders, only: &reference.Order},
+	{name: "order-holes", lives: 12, steps: 10, scenesApart: 1, scenes: scenesOfHoles, only: &reference.Order},
+	{name: "begun-again", lives: 8, steps: 15, scenesApart: 3, scenes: []scene{secondBeginning, secondBeginning, mistake, silence, race}},
 	{name: "exact", lives: 8, steps: 25, scenesApart: 8, scenes: scenesOfServices, exact: true},
 	{name: "threads", lives: 18, steps: 25, scenesApart: 5, scenes: scenesOfThreads},
 	{name: "exact-threads", lives: 6, steps: 25, scenesApart: 5, scenes: scenesOfThreads, exact: true},

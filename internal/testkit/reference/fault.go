@@ -66,7 +66,7 @@ type check struct {
 }
 
 // move returns the state after a step that leads from some states to another one. An empty target keeps the state. A forbidden step
-// has happened too, so it also leads to its target.
+// has happened too, so it also leads to its target. That is right only for a target that lies ahead of every state: see follow.
 func (c *check) move(state, to string, from ...string) string {
 	if to == "" {
 		to = state
@@ -75,6 +75,39 @@ func (c *check) move(state, to string, from ...string) string {
 		c.faults = append(c.faults, Fault{Step: c.Number, Kind: Forbidden, Name: state + "-" + c.Action + ">" + to})
 	}
 	return to
+}
+
+// A transition leads from a state to another one. An action has one target at most.
+type transition struct{ from, action, to string }
+
+// follow returns the state after a step of a machine. A forbidden step leads to no state that the instance could not reach. If its target
+// could also lead back, the instance must be able to reach the action itself.
+func (c *check) follow(machine []transition, state string) string {
+	to, sources := state, []string{}
+	for _, t := range machine {
+		if t.action != c.Action {
+			continue
+		}
+		sources = append(sources, t.from)
+		isAhead := reaches(machine, state, t.to) && !reaches(machine, t.to, state)
+		if t.from != t.to && (isAhead || reaches(machine, state, t.from)) {
+			to = t.to
+		}
+	}
+	return c.move(state, to, sources...)
+}
+
+// reaches reports whether any number of transitions lead from one state to another.
+func reaches(machine []transition, from, to string) bool {
+	found := []string{from}
+	for range machine {
+		for _, t := range machine {
+			if slices.Contains(found, t.from) && !slices.Contains(found, t.to) {
+				found = append(found, t.to)
+			}
+		}
+	}
+	return slices.Contains(found, to)
 }
 
 func (c *check) require(rule string, holds bool) {

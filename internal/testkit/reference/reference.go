@@ -22,6 +22,8 @@ const (
 	Finish  = "(finish)"
 	// Adoption shows that the instance is in the state of Life.Start.
 	Adoption = "(adoption)"
+	// Beginning says once more that the instance begins. It names neither an action nor a state, and so changes nothing.
+	Beginning = "(beginning)"
 	// Restore and Recovery end a time in which steps were lost.
 	Restore  = "(restore)"
 	Recovery = "(recovery)"

@@ -398,3 +398,59 @@ func (l loan) Take(st Step) (Instance, Faults) {
 	}
 	return l, c.faults
 }
+
+// Order has states that cannot be reached again, a cycle, and branches that join.
+var Order = Specification{
+	Name: "order",
+	Text: `
+transitions:
+  - [new, open, unpaid]
+  - [unpaid, pay, paid]
+  - [paid, ship, shipped]
+  - [shipped, return, paid]
+  - [shipped, deliver, delivered]
+  - [unpaid, cancel, cancelled]
+  - [delivered, refund, cancelled]
+  - {action: note, in: any}
+timeouts: {paid: 90m}
+rules:
+  - {name: ships, action: pay, expect: ship, within: 3h}
+`,
+	Actions: []string{"pay", "pay", "ship", "return", "deliver", "cancel", "refund", "note", "note"},
+	Start:   order{state: "new"},
+}
+
+var orderMachine = []transition{
+	{"new", "open", "unpaid"}, {"unpaid", "pay", "paid"}, {"paid", "ship", "shipped"}, {"shipped", "return", "paid"},
+	{"shipped", "deliver", "delivered"}, {"unpaid", "cancel", "cancelled"}, {"delivered", "refund", "cancelled"},
+}
+
+type order struct {
+	state       string
+	ships, paid time.Duration
+}
+
+func (o order) State() string { return o.state }
+
+func (o order) Take(st Step) (Instance, Faults) {
+	c, before := check{Step: st}, o.state
+	c.expire(&o.ships, Overdue, "ships", 0)
+	c.expire(&o.paid, Timeout, "paid", 0)
+	switch st.Action {
+	case "open", "return", "deliver", "cancel", "refund":
+		o.state = c.follow(orderMachine, o.state)
+	case "pay":
+		o.state = c.follow(orderMachine, o.state)
+		if reaches(orderMachine, o.state, "paid") { // else only another forbidden step could meet the deadline
+			c.open(&o.ships, 3*time.Hour)
+		}
+	case "ship":
+		o.state, o.ships = c.follow(orderMachine, o.state), 0
+	}
+	if o.state != "paid" {
+		o.paid = 0
+	} else if before != "paid" {
+		c.open(&o.paid, 90*time.Minute)
+	}
+	return o, c.faults
+}
