@@ -92,7 +92,7 @@ class Spex:
     def begin(self, spec: str, id: Id, **options: Unpack[BeginOptions]) -> str:
         """Report that an instance begins, and return the request id. It neither waits nor raises.
 
-        A second beginning counts as a step back to the initial state, unless it has the same `request_id`.
+        A second beginning changes nothing, unless it names a state.
         """
         return self._add(id, {"spec": spec, "begins": True}, options)
 

@@ -43,7 +43,7 @@ export class Spex {
 
   /**
    * Reports that an instance begins, and returns the request id. It neither waits nor throws.
-   * A second beginning counts as a step back to the initial state, unless it has the same `requestId`.
+   * A second beginning changes nothing, unless it names a state.
    */
   begin(spec: string, id: Id, options?: BeginOptions): string {
     return this.#add(id, { spec }, options).requestId;
