@@ -36,16 +36,24 @@ func checkRecipes(t *testing.T, file string) {
 	if err := json.Unmarshal(sh.stdout.Bytes(), &tested); err != nil || sh.stderr.String() != "" {
 		t.Fatal(err, sh.stderr.String())
 	}
-	quotes := regexp.MustCompile("(?s)```trace\n.*?```\n\n> (.*?)(?:\n\n|\n$)").FindAllStringSubmatch(string(page), -1)
+	quotes := quotesOfRecipes(string(page))
 	if len(quotes) != len(tested) || len(quotes) != strings.Count(string(page), "```trace") {
 		t.Fatalf("%d quotes for %d recipes", len(quotes), len(tested))
 	}
 	for i, recipe := range tested {
-		want := strings.ReplaceAll(quotes[i][1], "\n> ", " ")
+		want := quotes[i]
 		if found := recipe.Runs[1].Findings; len(found) != 1 || found[0].Explanation != want {
 			t.Errorf("%s\ngot  %v\nwant %s", recipe.Spec, found, want)
 		}
 	}
+}
+
+// quotesOfRecipes returns what a page quotes below each of its blocks of runs.
+func quotesOfRecipes(page string) (quotes []string) {
+	for _, m := range regexp.MustCompile("(?s)```trace\n.*?```\n\n> (.*?)(?:\n\n|\n$)").FindAllStringSubmatch(page, -1) {
+		quotes = append(quotes, strings.ReplaceAll(m[1], "\n> ", " "))
+	}
+	return quotes
 }
 
 func TestRulesPage(t *testing.T) {

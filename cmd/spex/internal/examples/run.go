@@ -5,6 +5,10 @@ package examples
 import (
 	"strings"
 	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // The words of the format.
@@ -43,6 +47,19 @@ func (r *Run) Heading() string {
 		names[i] = written(name)
 	}
 	return faulty + ": " + strings.Join(names, ", ")
+}
+
+// Requests returns the run as a program would report it, for an instance of a specification: the beginning, and then each step.
+func (r *Run) Requests(spec, id string) (list []*spexv1.TransitionRequest) {
+	for _, st := range r.steps {
+		req := &spexv1.TransitionRequest{Id: id, Action: st.action, ToState: st.state, EventTime: timestamppb.New(st.at), Data: st.fields}
+		if st.kind != reported {
+			req.Spec, req.Action, req.Meta, req.Data = spec, "", st.fields, nil
+			req.Begins, req.Snapshot, req.Resync = st.kind == begins, st.kind == adopts, st.kind == resyncs
+		}
+		list = append(list, req)
+	}
+	return list
 }
 
 // step is a line of a run. Its state may be empty, and so may its action.
