@@ -3,6 +3,8 @@ package fsm
 import (
 	"cmp"
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -112,6 +114,35 @@ func TestADeletionWaitsForEarlierPlaces(t *testing.T) {
 			"activate mode=skip_unknown at=b/1 t=5s place=" + place)
 		if got := strings.Join(r.accusations(), "; "); got != want {
 			t.Errorf("got %q, want %q, after %s", got, want, r)
+		}
+	}
+}
+
+// However topics are read and statements are dated, the verdicts are those of one service that has reported the same steps in order.
+func TestTopicsGiveTheVerdictsOfTheirLog(t *testing.T) {
+	actions := []string{"pay", "credit n=2", "credit n=1", "charge n=1", "charge n=2", "lend", "return", "close"}
+	for seed := range uint64(100) {
+		dice := rand.New(rand.NewPCG(seed, 1))
+		inOrder, topics := newRental(t, "rental", feature.LogPlaces), newRental(t, "rental", feature.LogPlaces)
+		inOrder.play("begin")
+		unread := [][]string{{"->new mode=begins at=0/1 t=1s place=1/1"}, nil, nil}
+		for place := range 1 + dice.IntN(20) {
+			action, topic := actions[dice.IntN(len(actions))], dice.IntN(len(unread))
+			inOrder.play(fmt.Sprintf("%s t=%ds", action, 10+place))
+			began := 10 + place/3 - dice.IntN(2)*dice.IntN(9)
+			line := fmt.Sprintf("%s mode=skip_unknown ahead=1 at=%d/%d t=%ds place=1/%[3]d", action, topic, 2+place, began)
+			unread[topic] = append(unread[topic], line)
+		}
+		for {
+			if unread = slices.DeleteFunc(unread, func(lines []string) bool { return len(lines) == 0 }); len(unread) == 0 {
+				break
+			}
+			topic := dice.IntN(len(unread))
+			topics.playChanges(unread[topic][0])
+			unread[topic] = unread[topic][1:]
+		}
+		if got, want := topics.named(), inOrder.named(); got != want {
+			t.Fatalf("got %q after %s\nwant %q, as after %s", got, topics, want, inOrder)
 		}
 	}
 }

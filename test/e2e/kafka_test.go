@@ -125,8 +125,10 @@ func (k *kafkaTrial) kcat(lines []string, args ...string) {
 
 func (k *kafkaTrial) committed() (sum int64) {
 	if g := k.GroupInfo(k.group); g != nil {
-		for _, c := range g.Commits["jobs"] {
-			sum += c.Offset
+		for _, topic := range g.Commits {
+			for _, c := range topic {
+				sum += c.Offset
+			}
 		}
 	}
 	return sum
