@@ -122,6 +122,9 @@ func TestAttach(t *testing.T) {
 	if next == nil {
 		t.Fatal("the output does not end with two commands")
 	}
+	// The old refund is a bug, so its rule is switched on as the summary says.
+	expectParts(t, watch.output(), "refunds-within-payments of payment (1)", "remove the # to switch it on")
+	run(0, `sed -i -E 's/^# (data:|rules:)/\1/; s/^  # (- name:|  |[a-z_]+: number)/  \1/' 'my shop/specs/payment.yaml'`)
 	if out := run(0, next[1], "order version 1 applied", "payment version 1 applied", "parcel version 1 applied"); strings.Contains(out, "warning") {
 		t.Errorf("the specifications have warnings:\n%s", out)
 	}
@@ -293,7 +296,7 @@ func TestAttachWithoutRules(t *testing.T) {
 		j = d.shell(line)
 		<-j.done
 	}
-	expectParts(t, j.output(), "No rule was proposed", "so each change will be a deviation")
+	expectParts(t, j.output(), "No rule was proposed", "so next to no change of state is guarded")
 	j = d.shell("spex attach jobs --out out --amend --for 1ms")
 	<-j.done
 	expectParts(t, j.output(), "so only the earlier transitions are allowed")

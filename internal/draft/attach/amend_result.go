@@ -63,6 +63,12 @@ func (s *specAmendment) describeGuard(amended *Spec) {
 			g.EarlyTimeouts = append(g.EarlyTimeouts, timeout.State)
 		}
 	}
+	for _, r := range amended.Spec.Rules {
+		isOld := slices.ContainsFunc(s.was.Rules, func(old spec.Rule) bool { return old.Name == r.Name })
+		if guess.IsRenewed(r) && !isOld {
+			g.NewDeadlines = append(g.NewDeadlines, r.Name)
+		}
+	}
 	g.UpdatesRenew = slices.ContainsFunc(amended.Spec.Rules, s.isRenewedByUpdates)
 }
 

@@ -7,8 +7,10 @@ import (
 
 	"github.com/spexio/spex/internal/draft/amend"
 	"github.com/spexio/spex/internal/draft/discover"
+	"github.com/spexio/spex/internal/draft/guess"
 	"github.com/spexio/spex/internal/draft/mine"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/text/safetext"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/lookup"
 )
@@ -22,6 +24,9 @@ type specAmendment struct {
 	// draft is that of this watch alone. It is empty if the watch gave none.
 	draft *mine.Draft
 	seen  *discover.Discovery
+	// openings and stays are those of the draft.
+	openings []guess.Opening
+	stays    []guess.Stay
 	// proposed grows with the amendment. isUnknown is set if the file was edited, and nothing says what was proposed for it. Then
 	// somebody may have removed whatever the earlier run could have found.
 	proposed  *draftedSpec
@@ -49,7 +54,7 @@ func (a *Amendment) amendSpec(name string, fresh *Spec, seen *discover.Discovery
 	s := &specAmendment{Amendment: a, file: file, was: file.Spec, draft: &mine.Draft{Spec: &spec.Specification{}}, seen: seen}
 	s.standsFor = map[string][]string{}
 	if fresh != nil {
-		s.draft = fresh.Draft
+		s.draft, s.openings, s.stays = fresh.Draft, fresh.Guard.Openings, fresh.stays
 	}
 	s.proposed = draftedSpecOf(s.was)
 	if Edited(a.dir.Spec(name)) {
@@ -59,7 +64,7 @@ func (a *Amendment) amendSpec(name string, fresh *Spec, seen *discover.Discovery
 	if s.isUnknown {
 		s.proposed = &draftedSpec{Timeouts: map[string]string{}}
 	}
-	for _, stage := range []func() error{s.addMoves, s.addStays, s.amendTimeouts, s.amendRules, s.judge} {
+	for _, stage := range []func() error{s.addMoves, s.addOpenings, s.addStays, s.amendTimeouts, s.amendRules, s.judge} {
 		if err := stage(); err != nil {
 			return nil, err
 		}
@@ -112,12 +117,35 @@ func (s *specAmendment) addMoves() error {
 	return err
 }
 
-// addStays allows the new actions of the mapping.
+// addOpenings adds those of the states that no watch has seen entered. An earlier watch knew the other states better than this one.
+func (s *specAmendment) addOpenings() error {
+	known := s.file.Spec.States()
+	isNew := func(state string) bool { return state != "" && !slices.Contains(known, state) }
+	var additions []amend.Addition
+	for _, o := range s.openings {
+		t := spec.Transition{From: o.From, Action: spec.Unknown, To: o.To}
+		if o.From == "" {
+			t.Action = spec.Initialisation
+		}
+		if (isNew(o.From) || isNew(o.To)) && s.propose(stepName(t), false) {
+			additions = append(additions, amend.Addition{Transition: t, Comment: s.comment + ": " + leftOpen + safetext.Visible(o.Why)})
+			s.note(Added, "the ways %s", o.Why)
+		}
+	}
+	if len(additions) == 0 {
+		return nil
+	}
+	_, err := s.file.Allow(additions, false)
+	return err
+}
+
+// addStays allows the new actions of the mapping, but for openings.
 func (s *specAmendment) addStays() error {
 	var actions []string
 	for _, stay := range s.draft.Spec.Stays {
 		for _, action := range stay.Actions {
-			if slices.Contains(s.was.Actions(), action) || !s.propose(action, false) {
+			isOpening := slices.ContainsFunc(s.stays, func(o guess.Stay) bool { return o.Action == action && o.Why != "" })
+			if isOpening || slices.Contains(s.was.Actions(), action) || !s.propose(action, false) {
 				continue
 			}
 			actions = append(actions, action)
@@ -153,7 +181,11 @@ func (s *specAmendment) amendTimeouts() error {
 			return err
 		}
 		s.proposed.Timeouts[r.State] = spec.FormatDuration(r.Timeout)
-		s.note(Added, "%s The limit was %s.", r.Says, cmp.Or(written, "none"))
+		cause := ""
+		if written != "" && r.Slowest != "" {
+			cause = " The slowest row was " + r.Slowest + ": set the limit back if a bug has slowed it."
+		}
+		s.note(Added, "%s The limit was %s.%s", r.Says, cmp.Or(written, "none"), cause)
 	}
 	return nil
 }

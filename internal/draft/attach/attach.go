@@ -21,6 +21,7 @@ import (
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/text/safetext"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -213,6 +214,14 @@ func (w Watch) draft(ctx context.Context, s *Spec, promise mine.HeldOut) error {
 		d.Trace(g.History.Lives)
 	}
 	d.Advice.Advice = mine.Advice{OnlyHints: true, Hints: g.Hints, HeldOut: &promise}
+	d.Advice.Unseen = map[spec.Transition]string{}
+	for _, o := range g.Openings {
+		t := spec.Transition{From: o.From, To: o.To}
+		if o.From != "" {
+			t.Action = o.To
+		}
+		d.Advice.Unseen[t] = leftOpen + o.Why
+	}
 	d.Advice.Stays = []spec.Stay{}
 	var ofRows spec.Stay
 	for _, stay := range s.stays {
@@ -231,8 +240,28 @@ func (w Watch) draft(ctx context.Context, s *Spec, promise mine.HeldOut) error {
 	}
 	line := "  - " + ofRows.String()
 	draft.Text = bytes.Replace(draft.Text, []byte(line), []byte("  # These steps of the mapping only bring the rows to the rules.\n"+line), 1)
+	for _, stay := range s.stays {
+		if stay.Why != "" {
+			line := "  - " + spec.Stay{Actions: []string{stay.Action}}.String()
+			draft.Text = bytes.Replace(draft.Text, []byte(line+"\n"), []byte(line+"  # "+leftOpen+safetext.Visible(stay.Why)+"\n"), 1)
+		}
+	}
 	s.setDraft(draft)
 	return nil
+}
+
+// leftOpen begins the comment of a guess.Opening.
+const leftOpen = "not seen, but left open "
+
+// Open returns the reasons of the openings. It reads the text, in which they outlast amendments until somebody removes them.
+func (s *Spec) Open() (reasons []string) {
+	for line := range strings.Lines(string(s.Text)) {
+		_, why, isOpen := strings.Cut(strings.TrimSpace(line), leftOpen)
+		if isOpen && !slices.Contains(reasons, why) {
+			reasons = append(reasons, why)
+		}
+	}
+	return reasons
 }
 
 // setDraft also makes the guard forget the limits that the draft lacks.

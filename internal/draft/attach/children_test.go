@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/draft/guess"
-	"github.com/spexio/spex/internal/draft/mine"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/tables"
@@ -144,36 +143,31 @@ func TestAFewLateRowsLeaveTheRuleOutAndNameIt(t *testing.T) {
 	}
 }
 
-// Most cancelled rentals were never charged, and count for the rule all the same. More than one in 30 is no rare exception.
-func TestRareOldLateRowsAreNamedAndKeepTheRule(t *testing.T) {
+// The old rows may be bugs, so the rule stands ready as a comment.
+func TestRareOldLateRowsAreNamedAndTheirRuleCanBeSwitchedOn(t *testing.T) {
 	long.InGate(t)
 	t.Parallel()
 	for _, c := range []struct {
-		cancellation     string
-		late             int
-		allRules, isKept bool
+		life    string
+		late    int
+		leftOut string
 	}{
-		{"book charge cancel", 1, false, true},
-		{"book charge cancel", 6, false, true},
-		{"book charge cancel", 6, true, true},
-		{"book cancel", 6, false, true},
-		{"book cancel", 6, true, true},
-		{"book cancel", 12, false, false},
+		{"book cancel charge_late", 1, "payment-too-late 1"},
+		{"book cancel charge_late", 6, "payment-too-late 6"},
+		{"book finish charge_late", 2, "paid-before-shipping 2, payment-too-late-2 2"},
 	} {
 		app := rentals("updated_at", "created_at")
-		app.allRules = c.allRules
-		app.lists["healthy"][3] = c.cancellation
-		app.db.Watch(app.repeat(t, 200, "book cancel") + app.repeat(t, 200, "book charge finish"))
-		app.db.Watch(app.repeat(t, c.late, "book cancel charge_late"))
+		app.db.Watch(app.repeat(t, 200, "book cancel") + app.repeat(t, 200, "book charge finish") + app.repeat(t, c.late, c.life))
+		p := &project{T: t, app: app, dir: &Dir{Path: t.TempDir()}}
 		r := app.attach(t, app.traffic(t, 140))
-		namesThem := func(rule mine.Rule) bool {
-			return slices.Contains(rule.Actions, "add_payment") && rule.Broken == c.late
-		}
-		isNamed := slices.ContainsFunc(slices.Concat(r.Specs[0].Rules, r.Specs[0].Others), namesThem)
-		isFound := app.flagged(t, r, app.life(t, "book cancel charge_late")) > 0
-		if !isNamed || isFound != c.isKept {
+		if leftOut(r) != c.leftOut {
 			t.Errorf("%+v:\n%s", c, r.Specs[0].Text)
 		}
+		p.must(p.dir.Replace(r, guess.Options{}))
+		p.expect(false, c.life)
+		p.edit(p.dir.Spec("rental"), `(?m)^  # (- name:|  )`, "  $1")
+		p.expect(true, c.life)
+		p.expect(false, app.lists["healthy"]...)
 	}
 }
 

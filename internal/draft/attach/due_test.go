@@ -163,14 +163,17 @@ func TestAClockThatIsAheadHidesNoDueTime(t *testing.T) {
 	}
 }
 
-func TestADueTimeIsNamedIfAClockThatIsBehindHidesIt(t *testing.T) {
+func TestAClockThatIsBehindHidesNoDueTime(t *testing.T) {
 	long.InGate(t)
 	t.Parallel()
-	for ahead, want := range map[time.Duration][]string{10 * time.Second: {"starts_at"}, 0: nil} {
+	for ahead, want := range map[time.Duration]int{10 * time.Second: 0, 0: 1} {
 		database, s := visits(0)
-		_, r := watchWithSkew(t, renamed(database, "starts_at"), dueIn(ahead, s), -30*time.Second)
-		if got := r.Specs[0].Guard.OtherDueTimes; !slices.Equal(got, want) {
-			t.Errorf("booked %v ahead: rows may also wait for %v, want %v", ahead, got, want)
+		database = renamed(database, "starts_at")
+		w, r := watchWithSkew(t, database, dueIn(ahead, s), -30*time.Second)
+		visit := new(script).each(1, 1, 0, "+visits # pending NOW NOW "+ago(-24*time.Hour))
+		visit.each(1, 1, time.Second, "visits # status=confirmed").each(2, 1, time.Hour, "+visits # pending NOW NOW NOW")
+		if got := flaggedIn(t, w, r, database, visit); got != want {
+			t.Errorf("booked %v ahead: %d visits are late, want %d:\n%s", ahead, got, want, r.Specs[0].Text)
 		}
 	}
 }

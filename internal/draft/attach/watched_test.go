@@ -165,15 +165,17 @@ func TestALimitThatWatchedInstancesBreakIsLeftOut(t *testing.T) {
 }
 
 // Two builds have been stuck for a week, and somebody ends one of them during the watch.
-func TestRowsThatWereStuckBeforeTheWatchRefuteNoLimit(t *testing.T) {
+func TestRowsThatWereStuckBeforeTheWatchAreNamed(t *testing.T) {
 	long.InGate(t)
 	t.Parallel()
 	for name, due := range map[string]string{"timeout-working": "note_at", "leaves-working": "run_at"} {
 		database := "builds: *id status:text created_at:time updated_at:time " + due + ":time\n" + oldRows(200, "done @ @ @", 0, time.Second, 0)
 		database += fmt.Sprintf("+ 900 working %s %[1]s %[1]s; 901 working %[1]s %[1]s %[1]s", ago(170*time.Hour))
-		s := new(script).each(1000, 20, 0, "+builds # working NOW NOW NOW").each(1000, 20, time.Second, "builds # status=done updated_at=NOW")
+		s := new(script).each(1000, 40, 0, "+builds # working NOW NOW NOW").each(1000, 40, time.Second, "builds # status=done updated_at=NOW")
 		_, r := s.each(901, 1, time.Second, "builds # status=done updated_at=NOW").watch(t, database, time.Minute)
-		if got, _ := named(slices.Concat(r.Specs[0].Timeouts, r.Specs[0].Rules), name); got.Broken != 2 {
+		got, _ := named(slices.Concat(r.Specs[0].Timeouts, r.Specs[0].Rules), name)
+		isNamed := slices.ContainsFunc(r.Specs[0].Unaccused(), func(l guess.Lingering) bool { return l.Rows[0].ID == "build-900" })
+		if got.Slowest != "build-901" || got.Usual != time.Minute || !isNamed {
 			t.Errorf("%s", r.Specs[0].Text)
 		}
 	}

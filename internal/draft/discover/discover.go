@@ -184,6 +184,7 @@ func (d *Discovery) result() (*spec.Specification, error) {
 		return nil, fmt.Errorf("no step of %s was seen: watch for longer, or try the mapping with 'spex ingest --dry-run'", d.name)
 	}
 	s := &spec.Specification{Name: d.name}
+	d.adviseUnseen()
 	transitions := d.transitions(s)
 	s.Transitions = inOrderOfReach(s.InitialState, transitions)
 	for _, action := range slices.Sorted(maps.Keys(d.stays)) {
@@ -244,11 +245,16 @@ func (d *Discovery) transitions(s *spec.Specification) []spec.Transition {
 	unexplained := maps.Clone(d.first)
 	var list []spec.Transition
 	for t, u := range d.counts {
+		remark := d.Advice.Unseen[t]
 		if t.From != "" || t.To != s.InitialState { // else it is a beginning that needs no transition
 			t.From, t.Action = cmp.Or(t.From, s.InitialState), cmp.Or(t.Action, spec.Internal)
 			named[t.From], named[t.To] = true, true
 			delete(unexplained, spec.Transition{Action: t.Action, To: t.To})
-			list = append(list, t)
+			if remark == "" {
+				list = append(list, t)
+			} else {
+				remarks[t] = remark
+			}
 		}
 		uses[t] = u
 	}

@@ -10,6 +10,8 @@ type Advice struct {
 	mine.Advice
 	// Stays, unless it is nil, has the actions that keep the state, in the place of those that were seen. Every state allows them.
 	Stays []spec.Stay
+	// Unseen has transitions that are allowed besides those that were seen, with their comments. One from "" begins an instance.
+	Unseen map[spec.Transition]string
 	// IsLive is set if the instances were watched until now, and not only until the last of their steps.
 	IsLive bool
 }
@@ -19,6 +21,13 @@ func (d *Discovery) adviseStays(s *spec.Specification) {
 	if d.Advice.Stays != nil {
 		s.Stays = d.Advice.Stays
 		clear(d.stays)
+	}
+}
+
+// adviseUnseen applies Advice.Unseen.
+func (d *Discovery) adviseUnseen() {
+	for t := range d.Advice.Unseen {
+		d.counts[t] = d.counts[t].Plus(mine.Use{})
 	}
 }
 

@@ -80,7 +80,7 @@ func (c *clock) wasAwaited(column string) bool {
 	scheduled, awaited, early := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, change := range c.changes {
 		key := identity(c.Table, change.After)
-		isAhead := sampledTime(change.After[column]).Sub(change.Time) > sameTick
+		isAhead := sampledTime(change.After[column]).Sub(c.ownTimeOf(change)) > sameTick
 		isFinished := c.hasFinished(c.state.of(change.After))
 		switch {
 		case isFinished && isAhead:
@@ -92,6 +92,34 @@ func (c *clock) wasAwaited(column string) bool {
 		}
 	}
 	return !expiryWords.in(column) && len(awaited) >= few*max(1, len(early))
+}
+
+// ownTimeOf returns the time of a change by the clock that has dated the row, if that is behind the database's.
+func (c *clock) ownTimeOf(change schema.Change) time.Time {
+	own := sampledTime(change.After[c.Since.Column])
+	isWritten := change.Before[c.Since.Column] != change.After[c.Since.Column]
+	if isWritten && isTimeOfCommit(own, change) && own.Before(change.Time) {
+		return own
+	}
+	return change.Time
+}
+
+// secondDueTime returns a column besides the due time for which rows wait in a state, such as that of a retry, or "".
+func (c *clock) secondDueTime(state string) string {
+	return cmp.Or(where(without(c.ownTimes(), []string{c.due}), func(column string) bool {
+		isAhead := func(row schema.Row, at time.Time) bool {
+			return c.state.of(row) == state && sampledTime(row[column]).Sub(at) > sameTick
+		}
+		waits := c.isAwaited(column) && slices.ContainsFunc(c.seen.existing, func(row schema.Row) bool { return isAhead(row, c.now) })
+		for _, change := range c.changes {
+			to := c.state.of(change.After)
+			if to != state && !isCalledOff(to) && isAhead(change.Before, change.Time) {
+				return false
+			}
+			waits = waits || isAhead(change.After, change.Time)
+		}
+		return waits && !expiryWords.in(column)
+	})...)
 }
 
 // otherDueTimes returns the columns, apart from the due time, whose time came for some rows between their start and the end of the
@@ -212,6 +240,9 @@ func (c *clock) withoutDue() *clock {
 
 // limitsOf returns the time limits of a state, or the reason why it has none.
 func (c *clock) limitsOf(state string, heldOut func(id string) bool) (limits []proposal, why string) {
+	if column := c.secondDueTime(state); column != "" {
+		return nil, "rows may wait there until their " + column
+	}
 	limit, why := c.timeout(state, heldOut)
 	if c.mayBeEarly[state] && c.isOnlyPassed(state) {
 		if fromEntry, whyNone := c.withoutDue().timeout(state, heldOut); whyNone == "" {

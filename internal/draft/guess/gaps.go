@@ -76,7 +76,7 @@ func (gs *Guards) Gaps(written map[*Guard]*spec.Specification) (all []Gaps) {
 				gaps.UncheckedIn = g.uncheckedStates(n, s)
 			}
 			if g.Node == n {
-				gaps.Untimed = n.untimedStates(s)
+				gaps.Untimed = g.untimedStates(s)
 				gaps.DeletedIn = g.DeletedIn
 			}
 		}
@@ -275,9 +275,12 @@ func statesWhere(condition string, states []string) []string {
 }
 
 // untimedStates also returns a state that no row has left, unless its name says that it is an end.
-func (n *Node) untimedStates(s *spec.Specification) []string {
-	return where(n.statesIn(s), func(state string) bool {
-		isLeft := slices.ContainsFunc(s.Moves(), func(t spec.Transition) bool { return t.From == state && t.To != state })
+func (g *Guard) untimedStates(s *spec.Specification) []string {
+	seen := where(s.Moves(), func(t spec.Transition) bool {
+		return !slices.ContainsFunc(g.Openings, func(o Opening) bool { return o.From == t.From && o.To == t.To })
+	})
+	return where(g.statesIn(s), func(state string) bool {
+		isLeft := slices.ContainsFunc(seen, func(t spec.Transition) bool { return t.From == state && t.To != state })
 		isEnd := !isLeft && (soundsDone(state) || isCalledOff(state))
 		return !isEnd && !IsTimed(s, state)
 	})

@@ -36,6 +36,8 @@ type Guard struct {
 	*Node
 	// Hints has the rules and the timeouts. The judge has not seen them yet.
 	Hints []mine.Hint
+	// Openings has the changes of state that only existing rows speak for.
+	Openings []Opening
 	// Limits has the descriptions of the rules that say in which states amounts or rows may change.
 	Limits []string
 	// Untimed has the states in which an instance may be stuck unnoticed.
@@ -48,9 +50,11 @@ type Guard struct {
 	Lingering []Lingering
 	// EarlyTimeouts has the states in which a timeout of earlier files accuses rows that are not due yet.
 	EarlyTimeouts []string
+	// NewDeadlines names those that an amendment has added. They start only with a row's next change.
+	NewDeadlines []string
 	// UpdatesRenew is set if an update that keeps the state and the due time can still renew the deadline of its row.
 	UpdatesRenew bool
-	// DeletedIn has the states in which a row may be deleted. It is nil for a child.
+	// DeletedIn has the states in which a row may be deleted. It is nil for a child, unless its rows were deleted under a time limit.
 	DeletedIn []string
 	// Changes counts the beginnings and the changes of state that were watched.
 	Changes int
@@ -95,6 +99,7 @@ type finding struct {
 	gauges map[*invariant.Quantity]*gauge
 	// question is empty unless the rule answers one, and so needs not earn its place.
 	question string
+	breach   breach
 }
 
 // Survey returns all that the rows show by themselves. Its mapping gives a Trace. Observe must have been called.
@@ -139,6 +144,7 @@ func (p *Plan) Guards(c Choice) *Guards {
 			gs.addShared(g, child)
 		}
 		gs.addWaits(g, u, c.HeldOut)
+		g.Openings = n.openings(u, cmp.Or(g.clock, &clock{}).stamp)
 		g.addTraits()
 		g.settle(u)
 	}
@@ -154,7 +160,14 @@ func (g *Guard) settle(u usage) {
 	for _, count := range u.entered {
 		g.Changes += count
 	}
-	if g.Parent == nil { // the deletion of a child's row is a matter of its owner
+	isTimed := func(state string) bool {
+		return slices.Contains(u.waitingStates(), state) && !slices.ContainsFunc(g.Untimed, func(o Untimed) bool { return o.State == state })
+	}
+	// The deletion of a child's row is a matter of its owner, but ingest lists one that ends a time limit.
+	if g.Parent != nil && slices.ContainsFunc(u.deletedIn, isTimed) {
+		g.DeletedIn = where(u.states, func(state string) bool { return !isTimed(state) || slices.Contains(u.deletedIn, state) })
+	}
+	if g.Parent == nil {
 		g.DeletedIn = append([]string{}, where(u.states, func(state string) bool {
 			return u.isFinal(state) || isCalledOff(state) || slices.Contains(u.deletedIn, state)
 		})...)
@@ -176,8 +189,11 @@ func (gs *Guards) findings(g *Guard, heldOut func(string) bool) (all []finding) 
 				gs.Answers = append(gs.Answers, Answer{Question: string(a.Question), Why: a.Why})
 			}
 		}
+		atEntry := of.atEntry(heldOut)
 		for _, v := range found {
-			all = append(all, finding{v, of, gauges, questions[v]})
+			f := finding{Invariant: v, of: of, gauges: gauges, question: questions[v]}
+			f.holdAgainstEntries(atEntry)
+			all = append(all, f)
 		}
 	}
 	isAnswer := func(f finding) bool { return f.question != "" }
@@ -204,7 +220,8 @@ func (p *Plan) shortlist(n *Node, u usage, findings []finding, limits []*limit) 
 
 // earners returns the answers, and the other rules that earn their place.
 func (p *Plan) earners(n *Node, u usage, findings []finding, limits []*limit) (keptFindings []finding, keptLimits []*limit) {
-	keptFindings = where(findings, func(f finding) bool { return f.Refuted && f.question != "" }) // they become comments
+	becomesComment := func(f finding) bool { return f.Refuted && f.question != "" || f.IsShownWrong && !f.Habit }
+	keptFindings = where(findings, becomesComment)
 	findings = where(findings, func(f finding) bool { return !f.Refuted && !f.Habit })
 	var checks []check
 	given := 0
@@ -259,6 +276,7 @@ func joinFindings(all []finding) (joined []finding) {
 func (f finding) rule(g *Guard) proposal {
 	p := proposal{Hint: hintFor(f.Invariant)}
 	p.Name = cmp.Or(invariant.Question(f.question).RuleName(), p.Name)
+	f.breach.addTo(&p.Hint, "The rows that it needs were created after it had entered its state.")
 	if f.of != g.Node {
 		p.tallies = where(g.measured.tallies, func(t *tally) bool { return t.of == f.of && t.isBase() })
 		p.Name = f.of.Name + "-" + p.Name

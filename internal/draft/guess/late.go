@@ -1,9 +1,11 @@
 package guess
 
 import (
-	"fmt"
+	"cmp"
+	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/spexio/spex/internal/draft/mine"
 )
@@ -11,9 +13,11 @@ import (
 // aftermathWords name the children and the kinds of rows that are meant to follow a cancellation, even if no row shows that.
 var aftermathWords = vocabularyOf("refund chargeback return reversal note memo")
 
-// Late rows are a habit of the application if more than one in habitOneIn instances get them. Among existing instances, they are
-// exceptions up to one in exceptionOneIn.
-const habitOneIn, exceptionOneIn = 4, 30
+// Late rows are a habit of the application if more than one in habitOneIn instances get them.
+const habitOneIn = 4
+
+// A watch would hardly have missed something by chance that it should have seen so often.
+const hardlyMissed = 3
 
 // arrivals is what the instances show of the rows of a tally in one state.
 type arrivals struct {
@@ -25,7 +29,7 @@ type arrivals struct {
 	existing, existingWithRows int
 	// watchedRows counts the rows with which the watched instances entered the state, and existingRows those of the existing ones.
 	watchedRows, existingRows int
-	// late has the existing instances with a row that is younger than their state.
+	// late has the existing instances with a row that is younger than their state, or with more than the watch can explain.
 	late []string
 	// undated counts the other existing instances with rows whose times cannot show that they are older than the state.
 	undated int
@@ -35,8 +39,8 @@ type arrivals struct {
 
 func (a arrivals) cameInWatch() bool { return a.onEntry+a.afterEntry > 0 }
 
-// cameBefore reports whether the times of the existing rows show more than rare exceptions.
-func (a arrivals) cameBefore() bool { return len(a.late) > max(1, a.existing/exceptionOneIn) }
+// cameBefore reports whether the existing rows show that rows come in the state.
+func (a arrivals) cameBefore() bool { return len(a.late) > 0 }
 
 // areBroughtAlong reports whether the watched instances entered the state with at least 3/4 as many rows each as the existing ones have.
 func (a arrivals) areBroughtAlong() bool {
@@ -61,6 +65,8 @@ func (t *tally) arrivalsIn(state string, heldOut func(id string) bool) (a arriva
 	measured := t.owner.measured
 	since, isExact := t.owner.entryTime(state)
 	others, othersWithRows := 0, 0
+	var entries []load
+	undated := map[string]load{}
 	for _, id := range measured.ids {
 		if heldOut(id) {
 			continue
@@ -74,20 +80,21 @@ func (t *tally) arrivalsIn(state string, heldOut func(id string) bool) (a arriva
 				others++
 				othersWithRows += oneIf(hasRows)
 			case !m.Watched:
-				isYounger, isDated := t.hasYoungerRow(m.family, since)
+				younger, isDated := t.youngerRows(m.family, since, 0)
 				a.existing++
 				a.existingWithRows += oneIf(hasRows)
 				a.existingRows += rows
-				if isYounger {
+				if len(younger) > 0 {
 					a.late = append(a.late, id)
-				} else {
-					a.undated += oneIf(hasRows && !(isDated && isExact))
+				} else if hasRows && !(isDated && isExact) {
+					undated[id] = t.loadOf(m.family)
 				}
 			case m.State != state:
 			case before.head == nil || before.state != state:
 				a.watched++
 				a.watchedWithRows += oneIf(hasRows)
 				a.watchedRows += rows
+				entries = append(entries, t.loadOf(m.family))
 				a.onEntry += oneIf(t.hasMore(m.family, before))
 			default:
 				isLate = isLate || t.hasMore(m.family, before)
@@ -96,8 +103,48 @@ func (t *tally) arrivalsIn(state string, heldOut func(id string) bool) (a arriva
 		}
 		a.afterEntry += oneIf(isLate)
 	}
+	a.undated = len(undated)
+	a.late = append(a.late, unexplained(undated, a.existing, entries)...)
 	a.isHome = a.existingWithRows > othersWithRows && a.existingWithRows*others > 2*othersWithRows*a.existing
 	return a
+}
+
+// A load is what an instance has of the rows of a tally.
+type load struct {
+	rows int
+	// exceeds is set if their amounts add up to more than that of the instance.
+	exceeds bool
+}
+
+func (t *tally) loadOf(f *family) load {
+	rows := where(f.below[t.of], t.counts)
+	own, total := t.of.main(), t.owner.main()
+	if own == nil || total == nil {
+		return load{rows: len(rows)}
+	}
+	const cent = 0.01
+	sum := 0.0
+	for _, r := range rows {
+		sum += own.of(r.values)
+	}
+	return load{rows: len(rows), exceeds: sum > total.of(f.head.values)+cent}
+}
+
+// unexplained returns those of so many existing instances that have more than any watched one had when it entered their state. If the
+// watched ones differ in their numbers of rows, a few larger numbers are chance.
+func unexplained(undated map[string]load, existing int, entries []load) []string {
+	most, varies, hasExceeded := 0, false, false
+	for _, l := range entries {
+		most = max(most, l.rows)
+		varies = varies || l.rows > 1 && slices.ContainsFunc(entries, func(o load) bool { return o.rows != l.rows })
+		hasExceeded = hasExceeded || l.exceeds
+	}
+	ids := sortedKeys(undated)
+	larger := where(ids, func(id string) bool { return undated[id].rows > most })
+	if varies && len(larger)*len(entries) < hardlyMissed*existing {
+		larger = nil
+	}
+	return sortedSet(append(larger, where(ids, func(id string) bool { return undated[id].exceeds && !hasExceeded })...))
 }
 
 func oneIf(condition bool) int {
@@ -115,20 +162,58 @@ func (n *Node) entryTime(state string) (column string, isExact bool) {
 	return n.Since.Column, !slices.Contains(timesNamed(n.Table, changeWords, ""), n.Since.Column)
 }
 
-// hasYoungerRow reports whether a row was created after the time in a column of the instance, and whether all of those times are known.
-func (t *tally) hasYoungerRow(f *family, since string) (isYounger, isDated bool) {
+// youngerRows returns those that were created more than a margin after the time in a column of the instance, and whether all of those
+// times are known.
+func (t *tally) youngerRows(f *family, since string, margin time.Duration) (younger []*stored, isDated bool) {
 	creation := timesNamed(t.of.Table, creationWords, "")
 	entered := sampledTime(f.head.values[since])
 	if len(creation) == 0 || entered.IsZero() || t.of.Table.Column(creation[0]).Kind != t.owner.Table.Column(since).Kind {
-		return false, false
+		return nil, false
 	}
 	isDated = true
 	for _, r := range where(f.below[t.of], t.counts) {
 		created := sampledTime(r.values[creation[0]])
-		isYounger = isYounger || created.After(entered)
+		if created.Sub(entered) > margin {
+			younger = append(younger, r)
+		}
 		isDated = isDated && !created.IsZero()
 	}
-	return isYounger, isDated
+	return younger, isDated
+}
+
+// atEntry returns the existing instances with rows that are younger than their state, by their ids, and without those rows.
+func (n *Node) atEntry(heldOut func(id string) bool) map[string]*family {
+	all := map[string]*family{}
+	for _, t := range where(n.measured.tallies, func(t *tally) bool { return t.isBase() && !t.of.isLine() }) {
+		for id, life := range n.measured.taken {
+			found := life[0].family
+			if life[0].Watched || heldOut(id) || len(found.below[t.of]) == 0 {
+				continue
+			}
+			since, _ := n.entryTime(found.state)
+			if younger, _ := t.youngerRows(found, since, sameTick); len(younger) > 0 {
+				all[id] = cmp.Or(all[id], &family{head: found.head, state: found.state, below: maps.Clone(found.below)})
+				all[id].below[t.of] = without(found.below[t.of], younger)
+			}
+		}
+	}
+	return all
+}
+
+// holdAgainstEntries refutes a finding about some states that an existing instance broke until its late rows came. A finding about all
+// states is left alone, since the instance's own columns may have changed with those rows.
+func (f *finding) holdAgainstEntries(atEntry map[string]*family) {
+	for _, id := range sortedKeys(atEntry) {
+		stateless := *atEntry[id]
+		stateless.state = ""
+		if !f.Refuted && f.isBrokenBy(nil, atEntry[id]) && !f.isBrokenBy(nil, &stateless) {
+			f.breach.late = append(f.breach.late, id)
+		}
+	}
+	if len(f.breach.late) > 0 {
+		f.Refuted, f.IsShownWrong = true, true
+		f.breach.withRows = len(f.of.measured.ids)
+	}
 }
 
 // withLateRows adds to some limits those that forbid new rows of a child after a cancellation. No damage can earn them a place, since
@@ -144,14 +229,9 @@ func (p *Plan) withLateRows(n *Node, u usage, heldOut func(id string) bool, limi
 				isWider := o.tally == l.tally || o.tally == base && base.states == nil
 				return isWider && o.adds && slices.Equal(without(l.cancellations, o.within), l.cancellations)
 			}
-			i := slices.IndexFunc(limits, covers)
-			if i < 0 {
+			if !slices.ContainsFunc(limits, covers) {
 				limits = append(limits, l)
-				continue
 			}
-			wider := *limits[i]
-			wider.breach.include(l.breach)
-			limits[i] = &wider
 		}
 	}
 	return limits
@@ -180,9 +260,9 @@ func (t *tally) lateLimitsOfChild(u usage, heldOut func(id string) bool) (limits
 	return limits
 }
 
-// lateLimits returns one for the cancellations in which next to no row came, and a broken one for those in which more did. It returns none
-// unless rows came elsewhere. Whatever its name, an end other than the usual one counts as a cancellation, unless rows come after
-// another end.
+// lateLimits returns one for the cancellations in which no row came. It returns a broken one for those in which some did, and for any
+// state in which only existing rows show that. It returns none unless rows came elsewhere. Whatever its name, an end other than the usual
+// one counts as a cancellation, unless rows come after another end.
 func (t *tally) lateLimits(u usage, heldOut func(id string) bool) (limits []*limit) {
 	in := map[string]arrivals{}
 	for _, state := range u.states {
@@ -201,19 +281,18 @@ func (t *tally) lateLimits(u usage, heldOut func(id string) bool) (limits []*lim
 		mayBeRetried := vocabularyOf("failed error").in(state)
 		isCancellation := (isNamed || isOtherEnd && isShown && !comeLate) && !mayBeRetried
 		switch a := in[state]; {
-		case !isCancellation || len(came) == 0 || a.belong():
-		case a.cameInWatch() || a.cameBefore():
+		case len(came) == 0 || a.belong():
+		case isCancellation && a.cameInWatch(), a.cameBefore() && !a.cameInWatch() && a.watched > 0:
 			broken.forbid(state, a.late)
-		default:
-			closed.forbid(state, a.late)
+		case isCancellation && !a.cameBefore():
+			closed.forbid(state, nil)
 		}
 	}
 	for id, life := range t.owner.measured.taken {
 		if !heldOut(id) && slices.ContainsFunc(life[0].family.below[t.of], t.counts) {
-			closed.breach.withRows = append(closed.breach.withRows, id)
+			broken.breach.withRows++
 		}
 	}
-	broken.breach.withRows = closed.breach.withRows
 	for _, l := range []*limit{closed, broken} {
 		if l.cancellations != nil {
 			l.within = without(u.states, l.cancellations)
@@ -229,30 +308,24 @@ func (l *limit) forbid(state string, late []string) {
 	l.breach.late = append(l.breach.late, late...)
 }
 
-// A breach is what speaks against a limit on new rows.
+// A breach is what late rows say against a rule.
 type breach struct {
-	// withRows has the instances that had rows when they were first seen, and late the existing ones among them that break the limit.
-	withRows, late []string
-	// refutes is set if late rows are no rare exceptions. They may be faults or a right way, so the rule is named and left out.
+	// withRows counts the instances that had rows when they were first seen, and late has the existing ones that break the limit.
+	withRows int
+	late     []string
+	// refutes is set if there are late rows. They may be faults or a right way, so the rule is named and left out.
 	refutes bool
 }
 
-// include adds the instances of a limit that this one covers.
-func (b *breach) include(other breach) {
-	b.withRows = sortedSet(slices.Concat(b.withRows, other.withRows))
-	b.late = sortedSet(slices.Concat(b.late, other.late))
-}
-
 // addTo gives a hint the evidence of the existing rows. The judge finds the watched instances that break it, but cannot date those rows.
-func (b breach) addTo(h *mine.Hint, child *Node) {
+func (b breach) addTo(h *mine.Hint, reason string) {
 	if b.refutes {
 		h.Needs = math.MaxInt
 	}
 	if len(b.late) == 0 {
 		return
 	}
-	h.Counted, h.Support, h.Broken = true, len(b.withRows)-len(b.late), len(b.late)
-	reason := fmt.Sprintf("A row of %s was created after it had entered its state.", child.Table.Name)
+	h.Counted, h.Support, h.Broken = true, b.withRows-len(b.late), len(b.late)
 	for _, id := range b.late[:min(len(b.late), mine.MaxExceptions)] {
 		h.Exceptions = append(h.Exceptions, mine.Exception{ID: id, Existing: true, Reason: reason})
 	}

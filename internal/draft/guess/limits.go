@@ -157,6 +157,12 @@ func (n *Node) takesBack() bool {
 			}
 		}
 	}
+	isUntraced := len(n.fates.done) > 0 && (n.History == nil || n.History.Unused != "")
+	watched := ways{moves: n.state.moves(n.seen), states: n.fates.known}
+	mayHaveStopped := func(state string) bool { return !watched.isEntered(state) && !slices.Contains(n.fates.done, state) }
+	if isUntraced && slices.ContainsFunc(n.state.values(n.seen.existing), mayHaveStopped) {
+		return true
+	}
 	return !n.isLine() && slices.ContainsFunc(n.seen.latest, n.isDeleted)
 }
 
@@ -249,7 +255,7 @@ func (l *limit) rule(n *Node) proposal {
 		r.Description = subject + " are never changed or removed"
 	}
 	p := proposal{Hint: mine.Hint{Rule: mine.Rule{Rule: r}}, tallies: []*tally{t}}
-	l.breach.addTo(&p.Hint, t.of)
+	l.breach.addTo(&p.Hint, "It seems to have got a row of "+t.of.Table.Name+" after it had entered its state.")
 	return p
 }
 

@@ -17,7 +17,8 @@ const few, many = 5, 30
 type seen struct {
 	// versions has each row as it was found, and after each change. latest has the last version of each.
 	versions, latest []schema.Row
-	inserts          []schema.Row
+	// existing has the rows of the sample.
+	existing, inserts []schema.Row
 	// updates has those whose old rows are known.
 	updates []schema.Change
 	// changes has the inserts and the updates in their order.
@@ -29,6 +30,7 @@ type seen struct {
 }
 
 func seenOf(t *schema.Table, w schema.Watch) (s seen) {
+	s.existing = w.Rows[t]
 	s.deleted = map[string]bool{}
 	places := map[string]int{}
 	note := func(row schema.Row) {

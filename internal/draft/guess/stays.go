@@ -11,6 +11,8 @@ type Stay struct {
 	Of *Node
 	// IsMove is set for a change of a status outside the state.
 	IsMove bool
+	// Why is that of an Opening, or empty.
+	Why string
 }
 
 // sideAction is that of a change of a status outside the state. The values follow it, with sideWord between them.
@@ -29,6 +31,11 @@ func (g *Guard) Stays() (stays []Stay) {
 		}
 		for _, action := range sortedSet(actions) {
 			stays = append(stays, Stay{Action: action, Of: g.Node, IsMove: true})
+		}
+		for _, o := range g.sideOpenings(a) {
+			if action := sideAction(a) + o.From + sideWord + o.To; spec.CheckAction("", action) == nil {
+				stays = append(stays, Stay{Action: action, Of: g.Node, IsMove: true, Why: o.Why})
+			}
 		}
 	}
 	for _, action := range g.rowActions() {

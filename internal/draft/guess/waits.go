@@ -23,7 +23,7 @@ const finishes = "Does the work finish?"
 // leastLimit lets a worker restart.
 const leastLimit = time.Minute
 
-// One wait in so many does not set a limit: its instance may have been stuck, and repaired.
+// One watched wait in so many does not set a limit: its instance may have been stuck, and repaired.
 const rarely = 200
 
 // A clock says what the times in the rows of a node mean.
@@ -110,6 +110,16 @@ func (w *waits) spread() (median, usual, longest time.Duration) {
 	}
 	sorted := slices.SortedFunc(slices.Values(w.ended), func(a, b wait) int { return cmp.Compare(a.lasted, b.lasted) })
 	return sorted[count/2].lasted, sorted[count-1-count/rarely].lasted, sorted[count-1].lasted
+}
+
+// slowestBefore returns the longest ended wait of the rows that did not come to the state in the watch.
+func (w *waits) slowestBefore(came map[string]bool) (slowest wait) {
+	for _, one := range w.ended {
+		if !came[one.key] && one.lasted > slowest.lasted {
+			slowest = one
+		}
+	}
+	return slowest
 }
 
 // briefWarning stands beside a limit whose waits are brief evidence.
@@ -296,6 +306,13 @@ func (c *clock) timeout(state string, heldOut func(id string) bool) (h mine.Hint
 	if !slices.ContainsFunc(w.ended, func(one wait) bool { return c.now.Sub(one.began) >= h.Timeout }) {
 		return h, "the rows are too young to show how long it may take"
 	}
+	slowest := w.slowestBefore(came)
+	if slowest.lasted > h.Timeout { // the row went on, so it may be right
+		h.Usual, h.Timeout = h.Timeout, amend.LimitFor(slowest.lasted)
+	}
+	if slowest.lasted > max(leastLimit, watchedLongest) {
+		h.Slowest = c.Name + "-" + slowest.key
+	}
 	resting := 0
 	for _, since := range w.open {
 		if since.IsZero() || c.now.Sub(since) > max(usual, leastLimit) {
@@ -310,14 +327,9 @@ func (c *clock) timeout(state string, heldOut func(id string) bool) (h mine.Hint
 		maps.Copy(w.open, c.ofTouched(state))
 	}
 	h.Exceptions = c.overdue(state, w.open, h.Timeout)
-	for _, one := range w.ended {
-		switch {
-		case one.lasted <= h.Timeout:
-			h.Support++
-		case !came[one.key]:
-			reason := fmt.Sprintf("It was in %q for up to %s.", state, spec.FormatDuration(one.lasted.Round(time.Second)))
-			h.Exceptions = append(h.Exceptions, mine.Exception{ID: c.Name + "-" + one.key, Existing: true, Reason: reason})
-		}
+	h.Support = len(where(w.ended, func(one wait) bool { return one.lasted <= h.Timeout }))
+	for i, row := range h.Exceptions {
+		h.Exceptions[i].Existing = !came[strings.TrimPrefix(row.ID, c.Name+"-")]
 	}
 	h.Broken = len(h.Exceptions)
 	h.Exceptions = h.Exceptions[:min(h.Broken, mine.MaxExceptions)]

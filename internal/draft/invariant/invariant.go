@@ -130,6 +130,8 @@ type Invariant struct {
 	// Broken counts the instances that break it. Refuted is set if they are too many, although the names suggest it.
 	Broken  int
 	Refuted bool
+	// IsShownWrong is set if an existing instance refutes it.
+	IsShownWrong bool
 	// Habit is set if a rare but correct way is likelier to break it than a fault is.
 	Habit bool
 	// Closing is set if it asks for a column that the last step of an instance sets, such as an end time.
@@ -223,6 +225,7 @@ func Find(moments []Moment, quantities []*Quantity) ([]Answer, []*Invariant) {
 	var all []*Invariant
 	for _, a := range answers {
 		if a.Invariant != nil {
+			f.holdAgainstExisting(a.Invariant)
 			all = append(all, a.Invariant)
 			found = slices.DeleteFunc(found, a.Invariant.replaces)
 		}
@@ -231,6 +234,7 @@ func Find(moments []Moment, quantities []*Quantity) ([]Answer, []*Invariant) {
 		for _, part := range v.byState() {
 			part.Closing = len(part.states) == 1 && f.isClosing(part.claim, part.states[0])
 			part.Habit = f.isHabit(part)
+			f.holdAgainstExisting(part)
 			all = append(all, part)
 		}
 	}

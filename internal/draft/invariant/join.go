@@ -18,7 +18,7 @@ func (v *Invariant) byState() (parts []*Invariant) {
 // Join makes one invariant of those that require the same in different states, and then of those that require something of an
 // instance's own columns in the same states. firsts has the place in all of the first part of each.
 func Join(all []*Invariant) (rules []*Invariant, firsts []int) {
-	isTrait := func(v *Invariant) bool { return len(v.right) == 0 && v.states != nil }
+	isTrait := func(v *Invariant) bool { return len(v.right) == 0 && v.states != nil && !v.Refuted }
 	var claims []*Invariant
 	var places []int
 	for place, v := range all {

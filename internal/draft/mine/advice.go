@@ -67,17 +67,18 @@ func (a Advice) candidates(s *sample) (list []*candidate) {
 	return append(list, s.candidates()...)
 }
 
-// The exceptions of a hint are taken for faults of the system while the steps of at most one in faultsOneIn watched instances break it,
-// and at most one in oldFaultsOneIn of all instances does. A single exception among the existing rows is always taken for a fault.
-const faultsOneIn, oldFaultsOneIn = 100, 30
+// The exceptions of a hint are taken for faults of the system while the steps of at most one in faultsOneIn watched instances break it.
+const faultsOneIn = 100
 
-// hintGrade is the one check that every rule and time limit of a caller has to pass. Existing rows cannot outvote the watched instances,
-// which show what the system does now.
+// hintGrade is the one check that every rule and time limit of a caller has to pass. None may forbid what existing rows show, since a
+// rare way looks like a fault. One row that is still stuck shows no way.
 func (c *candidate) hintGrade() grade {
 	fitsWatch := c.brokenInWatch*faultsOneIn <= c.watched
-	fitsAll := c.Broken <= max(1, (c.Support+c.Broken)/oldFaultsOneIn)
+	existing := c.Broken - c.brokenInWatch
+	isTimeLimit := c.Require == ""
+	fitsExisting := existing == 0 || isTimeLimit && existing == 1
 	switch {
-	case fitsWatch && fitsAll && c.Support >= c.hint.Needs:
+	case fitsWatch && fitsExisting && c.Support >= c.hint.Needs:
 		return holds
 	case c.Broken > 0:
 		return nearly

@@ -69,6 +69,10 @@ type Rule struct {
 	Waits *Waits
 	// Warning has sentences that follow Waits in the text, or is empty.
 	Warning string
+	// Slowest names the existing instance with the longest wait, if that is longer than all watched ones. Usual, unless it is 0, is
+	// the time limit that the usual waits give, and that this instance breaks.
+	Slowest string
+	Usual   time.Duration
 	// NoRoom is the limit that keeps it out of the specification although it holds, and else empty.
 	NoRoom string
 	// Sampled is set if these count only a sample of the instances. That is never so for what is proposed.

@@ -38,6 +38,11 @@ func (c *candidate) settle(parts []*evidence) {
 	if h := c.hint; h != nil && h.Counted {
 		sum.support, sum.waits = h.Support, nil
 		sum.broken += h.Broken
+		for _, e := range h.Exceptions {
+			if !e.Existing {
+				sum.brokenInWatch++
+			}
+		}
 		sum.exceptions = slices.Concat(h.Exceptions, sum.exceptions)
 	}
 	c.watched, c.brokenInWatch = sum.watched, sum.brokenInWatch

@@ -45,7 +45,12 @@ role for Spex.
 
 Otherwise the command reads a sample of the rows, and watches their changes for the time of
 --for, or until you press Ctrl-C. Let the application work meanwhile, for some hundred rows:
-a change that is neither seen nor in a history table will count as a deviation.
+a change that neither the watch, a history table nor an existing row shows will count as a
+deviation.
+
+The draft forbids nothing that the sample shows. The ways into a state that only existing rows
+have stay open, and a rule that one of them breaks is written as a comment. Spex cannot tell a
+rare way from a bug, so it names the rows: if they are bugs, switch the rule on.
 
 The command writes DIR/mapping.yaml and DIR/specs/*.yaml. It answers questions such as "Is it
 paid before it ships?", and prints what is not guarded, and the next two commands. Beside the
@@ -87,7 +92,8 @@ No rule sums or counts rows that several instances share, such as products. A ma
 Django's content types has their ids, so attach again for a database with other ids.
 
 A state gets a time limit once 30 waits in it have ended, unless many rows rest there. The
-limit is twice the longest usual wait, and at least a minute. An old row may show only how long
+limit is twice the longest usual wait, at least a minute, and allows for the slowest old row. It
+is left out if more than one existing row is overdue. An old row may show only how long
 several states took together. If a column says when work is due, the limit counts from then,
 unless the state is named like running, or rows wait for that time only in other states.
 

@@ -8,6 +8,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/draft/guess"
 	"github.com/spexio/spex/internal/draft/mine"
+	"github.com/spexio/spex/internal/spec"
 )
 
 type sentences []string
@@ -36,7 +37,7 @@ func (r *result) warnings() (notes sentences) {
 	} else if len(idle) > 0 && r.amendment != nil {
 		notes.add("No row of %s came or changed its state, so only the earlier transitions are allowed.", strings.Join(idle, ", "))
 	} else if len(idle) > 0 {
-		notes.add("No row of %s came or changed its state, so each change will be a deviation.", strings.Join(idle, ", "))
+		notes.add("No row of %s came or changed its state, so next to no change of state is guarded.", strings.Join(idle, ", "))
 	}
 	if why := r.watch.Recording.EndedBy; why != "" {
 		notes.add("The watch ended early, since %s.", why)
@@ -56,6 +57,16 @@ func (r *result) warnings() (notes sentences) {
 			notes.add("Warning: these rows have been in %s for over a day, and no limit finds them: %s. Set a timeout if they are stuck.",
 				l.State, shortList(ids))
 		}
+		for _, limit := range slices.Concat(s.Timeouts, s.Rules) {
+			if limit.Usual > 0 {
+				notes.add("%s allows for the unusually slow %s. If that row was stuck, lower the limit to %s.",
+					limit.Name, limit.Slowest, spec.FormatDuration(limit.Usual))
+			}
+		}
+		if names := s.Guard.NewDeadlines; len(names) > 0 {
+			notes.add("A row of %s that waits already may get %s only with its next change, so look for stuck rows once yourself.",
+				s.Guard.Table.Name, shortList(names))
+		}
 		if s.Guard.UpdatesRenew && slices.ContainsFunc(s.Spec.Rules, guess.IsRenewed) {
 			notes.add("Warning: an update of a row of %s can restart its deadline, so a stuck row that is still updated is not found. "+
 				"To find it, attach without --amend, while the table has REPLICA IDENTITY FULL.", s.Guard.Table.Name)
@@ -67,7 +78,7 @@ func (r *result) warnings() (notes sentences) {
 		}
 		if states := s.Guard.EarlyTimeouts; len(states) > 0 {
 			notes.add("Warning: rows of %s wait in %s until they are due, so a timeout there can accuse correct rows. "+
-				"Remove it if a deadline takes its place. A row that is there already may get that deadline only with its next change.",
+				"Remove it if a deadline takes its place.",
 				s.Guard.Table.Name, shortList(states))
 		}
 	}

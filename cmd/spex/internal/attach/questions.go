@@ -113,7 +113,7 @@ func (q questionJSON) String() string {
 		but += fmt.Sprintf(" and %d more", more)
 	}
 	if !q.Checked {
-		but += ", which are too many to check it"
+		but += ", so it is not checked"
 	}
 	return fmt.Sprintf("%s Nearly held, but not in %s: %s", q.Question, but, q.Says)
 }

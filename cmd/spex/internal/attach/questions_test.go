@@ -21,7 +21,7 @@ func TestALimitThatIsLeftOutIsNamedAndNotCalledHeld(t *testing.T) {
 	}
 	for want, draft := range map[string]*mine.Draft{
 		"Not found: its rule did not hold when it was tried.": {Others: []mine.Rule{limit("busy", 60, 40)}},
-		"Nearly held, but not in job-7 and 2 more, which are too many to check it: A row of jobs leaves busy within 1m.": {
+		"Nearly held, but not in job-7 and 2 more, so it is not checked: A row of jobs leaves busy within 1m.": {
 			Others: []mine.Rule{limit("busy", 97, 3)},
 		},
 		"Not found: timeout-busy did not hold, only this: A row of jobs leaves new within 1m.": {

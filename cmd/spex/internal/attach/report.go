@@ -76,9 +76,16 @@ func (s attachedSpecJSON) report(w io.Writer) {
 		cli.Printf(w, "  Allowed, but rare, so it may be a bug: %s.\n", rare)
 	}
 	for _, r := range s.Rules {
-		cli.Printf(w, "  %s: %s (held in %d of %d)\n", r.Name, r.Says, r.Held, r.Held+r.Broken)
-		for _, e := range r.Exceptions {
-			cli.Printf(w, "    not in %s: %s\n", e.ID, e.Reason)
-		}
+		r.report(w, "")
+	}
+	for _, r := range s.SwitchedOff {
+		r.report(w, "Left out: ")
+	}
+}
+
+func (r attachedRuleJSON) report(w io.Writer, prefix string) {
+	cli.Printf(w, "  %s%s: %s (held in %d of %d)\n", prefix, r.Name, r.Says, r.Held, r.Held+r.Broken)
+	for _, e := range r.Exceptions {
+		cli.Printf(w, "    not in %s: %s\n", e.ID, e.Reason)
 	}
 }

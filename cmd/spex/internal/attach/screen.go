@@ -32,7 +32,7 @@ func (s attachJSON) draw(w io.Writer, p cli.Painter) {
 	rare := 0
 	for _, one := range s.Specs {
 		rare += len(one.Rare)
-		for _, r := range one.Rules {
+		for _, r := range slices.Concat(one.Rules, one.SwitchedOff) {
 			for _, e := range r.Exceptions {
 				broken = append(broken, e.ID+" breaks "+r.Name)
 			}
@@ -43,6 +43,9 @@ func (s attachJSON) draw(w io.Writer, p cli.Painter) {
 	}
 	if len(broken) > 0 {
 		cli.Printf(w, "  Rows: %s\n", shortList(broken))
+	}
+	if slices.ContainsFunc(s.Specs, func(one attachedSpecJSON) bool { return len(one.SwitchedOff) > 0 }) {
+		cli.Printf(w, "  A rule that is left out is a comment in its file. If its rows are bugs, remove the # to switch it on.\n")
 	}
 	if rare > 0 {
 		cli.Printf(w, "  The files allow %s. The report names an example of each.\n", cli.Plural(rare, "rare step"))

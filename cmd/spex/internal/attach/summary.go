@@ -74,7 +74,7 @@ type attachedTableJSON struct {
 	UncheckedIn []string `json:"unchecked_in"`
 	// Untimed has the states without a time limit, but for ends such as done or cancelled.
 	Untimed []string `json:"untimed"`
-	// DeletedIn has the states in which a row of the first table may be deleted unnoticed.
+	// DeletedIn has the states in which a row may be deleted unnoticed. Most children have none, since rules count their rows.
 	DeletedIn []string `json:"deleted_in"`
 	// Traits has the columns with few values that the mapping sends for diagnoses.
 	Traits []string `json:"traits"`
@@ -125,10 +125,14 @@ type attachedSpecJSON struct {
 	Flagged int `json:"flagged"`
 	// Rare has the transitions that so few instances took that they may be bugs.
 	Rare []string `json:"rare"`
+	// Open says which changes of state are allowed although none was seen, each with an existing row that needs one of them.
+	Open []string `json:"open"`
 	// Limits says in which states amounts or rows may change. Each of them is also in Rules.
 	Limits []string `json:"limits"`
 	// Rules has the proposed rules and timeouts.
 	Rules []attachedRuleJSON `json:"rules"`
+	// SwitchedOff has the rules and timeouts that are only comments in the file, since instances break them.
+	SwitchedOff []attachedRuleJSON `json:"switched_off"`
 
 	table string
 }
@@ -254,13 +258,20 @@ func (r *result) specToJSON(s *attach.Spec) attachedSpecJSON {
 	out := attachedSpecJSON{
 		Name: g.Name, File: r.dir.Spec(g.Name), Transitions: len(s.Spec.Moves()), Rows: s.Rows, Changes: int64(g.Changes),
 		NewShare: s.Sureness.NewShare(), HeldOut: s.HeldOut.Instances, Flagged: s.HeldOut.Flagged,
-		Rare: cli.MapSlice(s.Rare, mine.RareTransition.String), Limits: append([]string{}, g.Limits...), Rules: []attachedRuleJSON{}, table: g.Table.String(),
+		Rare: cli.MapSlice(s.Rare, mine.RareTransition.String), Limits: append([]string{}, g.Limits...), table: g.Table.String(),
+		Open: append([]string{}, s.Open()...), Rules: rulesToJSON(slices.Concat(s.Rules, s.Timeouts)),
+		SwitchedOff: rulesToJSON(slices.DeleteFunc(slices.Clone(s.Others), func(r mine.Rule) bool { return r.Broken == 0 })),
 	}
 	if g.History != nil {
 		out.Histories = len(g.History.Lives)
 	}
-	for _, rule := range slices.Concat(s.Rules, s.Timeouts) {
-		out.Rules = append(out.Rules, attachedRuleJSON{
+	return out
+}
+
+func rulesToJSON(rules []mine.Rule) []attachedRuleJSON {
+	out := []attachedRuleJSON{}
+	for _, rule := range rules {
+		out = append(out, attachedRuleJSON{
 			Name: rule.Name, Says: rule.Says, Held: rule.Support, Broken: rule.Broken,
 			Exceptions: exceptionsToJSON(rule),
 		})

@@ -58,6 +58,12 @@ func (s attachJSON) drawGaps(w io.Writer) {
 		}
 		drawList(w, label, words)
 	}
+	byTable("Changes of state that were not seen, and are left open for existing rows", func(t attachedTableJSON) []string {
+		if i := slices.IndexFunc(s.Specs, func(one attachedSpecJSON) bool { return one.table == t.Table }); i >= 0 {
+			return s.Specs[i].Open
+		}
+		return nil
+	})
 	byTable("Tables that no rule ties to their parent", func(t attachedTableJSON) []string {
 		if t.Unrelated == "" {
 			return nil
@@ -72,7 +78,8 @@ func (s attachJSON) drawGaps(w io.Writer) {
 	byTable("States in which a row may be stuck", func(t attachedTableJSON) []string { return t.Untimed })
 	drawList(w, "Deletions", strings.Fields(s.deletions()))
 	drawList(w, "Never checked", strings.Fields("one row against another of its table (duplicates, order, quotas), "+
-		"one time against another, rates such as a tax, a column or child in states that its rules do not name, and all outside these tables."))
+		"one time against another, rates such as a tax, an equation that no rule states, a column or child in states that its rules "+
+		"do not name, and all outside these tables."))
 }
 
 // unreadInShort names the other columns of a wide table, if they are far fewer.
