@@ -990,9 +990,9 @@ type TransitionRequest struct {
 	// The instance begins, in to_state or else the initial state. This is judged as an initialisation. An action that the initial state
 	// allows is taken as the first step. So is an action that the specification allows only in other states, and that step is forbidden,
 	// unless it leads to the initial state and to_state says so. Any other action is ignored, as is that one with to_state if the model is
-	// learned. For a known instance, the request is that step, or else a step to that state. If several such requests have a position, the
-	// one that happened first begins the instance. At most one of begins, snapshot, resync and forget may be set. They ignore adopt,
-	// skip_unknown, from_state and after.
+	// learned. For a known instance, the request is that step, or else a step to to_state. With neither, it changes nothing. Of several
+	// such requests, the one that happened first begins the instance. At most one of begins, snapshot, resync and forget may be set. They
+	// ignore adopt, skip_unknown, from_state and after.
 	Begins bool `protobuf:"varint,605,opt,name=begins,proto3" json:"begins,omitempty"`
 	// The instance exists, in to_state: adopt it if it is unknown, and otherwise change nothing. action and data are ignored.
 	Snapshot bool `protobuf:"varint,606,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
