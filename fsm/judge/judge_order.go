@@ -269,10 +269,8 @@ func (j *Judge) planAgain(
 	}
 	t := st.requestedTransition()
 	t.From = cmp.Or(t.From, state)
-	if t.To == "" && st.T.To != "" { // keep the target derived earlier, if the action has several from here and that is one of them
-		if targets := j.targets(version, t.From, t.Action); len(targets) > 1 && slices.Contains(targets, st.T.To) {
-			t.To = st.T.To
-		}
+	if t.To == "" && st.T.To != "" && j.keepsTarget(version, t.From, *st.T) {
+		t.To = st.T.To
 	}
 	return j.planTransition(steps, key, version, state, t)
 }
