@@ -119,6 +119,10 @@ func (s naiveSpec) leads(from, to string) bool {
 	return reached[to]
 }
 
+func (s naiveSpec) knows(state string) bool {
+	return slices.ContainsFunc(s.edges, func(e edge) bool { return e.from == state || e.to == state })
+}
+
 // actionsAfter returns the actions that can come after a state.
 func (s naiveSpec) actionsAfter(state string) (after []string) {
 	for _, e := range s.edges {
@@ -170,18 +174,18 @@ func (s naiveSpec) beganEarlier(first record) bool {
 
 // target is the state after an action, for a record without a state.
 func (s naiveSpec) target(from, action string) string {
-	targets, moves := map[string]bool{}, false
+	targets, mayMove := map[string]bool{}, false
 	for _, e := range s.edges {
 		if e.action == action {
 			if e.from == from {
 				return e.to
 			}
-			targets[e.to], moves = true, moves || e.from != e.to
+			isAhead := s.leads(from, e.from) || s.leads(from, e.to) && !s.leads(e.to, from)
+			targets[e.to], mayMove = true, mayMove || e.from != e.to && isAhead
 		}
 	}
-	known := slices.ContainsFunc(s.edges, func(e edge) bool { return e.from == from || e.to == from })
 	for to := range targets {
-		if known && moves && len(targets) == 1 {
+		if mayMove && len(targets) == 1 {
 			return to
 		}
 	}
@@ -362,6 +366,7 @@ func (d naiveDeadline) judge(s naiveSpec, steps []happening, end int, v *verdict
 			}
 		}
 		closes, opens := slices.Contains(d.expect, h.action), slices.Contains(d.actions, h.action) && (d.exempt == "" || h.state != d.exempt)
+		isFutile := h.wrong != "" && s.knows(h.state) && !overlap(d.expect, s.actionsAfter(h.state))
 		if !d.perKey {
 			h.key = "all"
 		}
@@ -375,7 +380,10 @@ func (d naiveDeadline) judge(s naiveSpec, steps []happening, end int, v *verdict
 		}
 		_, isOpen := open[h.key]
 		switch {
-		case h.key == "" && (opens || closes), opens && !isOpen && d.within == absent && h.due == absent:
+		case h.key == "" && (opens || closes):
+			v.unchecked = append(v.unchecked, d.name)
+		case isFutile: // only another forbidden step could meet the deadline
+		case opens && !isOpen && d.within == absent && h.due == absent:
 			v.unchecked = append(v.unchecked, d.name)
 		case opens && !isOpen && d.within == absent:
 			open[h.key] = deadline{h.hour, h.due}

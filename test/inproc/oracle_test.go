@@ -205,7 +205,7 @@ func (r *rulebook) choices(state, action string) []string {
 }
 
 // strayTarget returns where a forbidden step without a state goes. The parts that can take the action do so. If none
-// can, each goes where the action always leads. Nothing moves if a part has a choice.
+// can, each goes where the action always leads, if that lies ahead of it. Nothing moves if a part has a choice.
 func (r *rulebook) strayTarget(state, action string) string {
 	names, possible := strings.Split(state, ", "), false
 	for i := range r.parts {
@@ -221,11 +221,23 @@ func (r *rulebook) strayTarget(state, action string) string {
 		}
 		if changes && len(distinct(targets)) > 1 {
 			return state
-		} else if changes {
+		} else if changes && liesAhead(p, move{names[i], action, targets[0]}) {
 			names[i] = targets[0]
 		}
 	}
 	return strings.Join(names, ", ")
+}
+
+// liesAhead reports whether a part could still reach the target of a step. In a cycle, it must be able to reach a move with that action.
+func liesAhead(part []move, step move) bool {
+	alone := &rulebook{parts: [][]move{part}}
+	after := func(state string) []string { return alone.reach([]string{state}, alone.actions()...) }
+	if !slices.Contains(after(step.to), step.from) {
+		return slices.Contains(after(step.from), step.to)
+	}
+	return slices.ContainsFunc(part, func(m move) bool {
+		return m.action == step.action && m.from != m.to && slices.Contains(after(step.from), m.from)
+	})
 }
 
 // sentStep is a request. Its state and its cause may be empty.
