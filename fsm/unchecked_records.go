@@ -48,11 +48,10 @@ func (s *Shard) doubtRepeat(rec *judge.InstanceRecord, version *judge.SpecVersio
 	}
 	var ruled []string
 	for _, action := range loopsOf(rec, version, c) {
-		inRules := version.RuleSet.Mentions(action)
-		if inRules {
+		if version.RuleSet.Mentions(action) {
 			ruled = append(ruled, action)
 		}
-		if rec.Live != nil && (inRules || version.RestartsTimeout(c.GetToState(), action)) {
+		if rec.Live != nil && (version.RuleSet.Needs(action) || version.RestartsTimeout(c.GetToState(), action)) {
 			step := proto.CloneOf(c)
 			step.Action = action
 			s.missingSteps().recordStep(step, missingstep.NoAction, arrived)
@@ -79,5 +78,5 @@ func loopsOf(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *stat
 		return nil
 	}
 	// A program that sends data without an action only tells the values that rules read as previous ones.
-	return version.Table().Loops(c.GetToState(), judge.FromLog(c) && c.GetData() != "")
+	return version.Table().Loops(c.GetToState(), false)
 }

@@ -170,11 +170,12 @@ func TestLinesAreCheckedOrListed(t *testing.T) {
 	})
 	t.Run("repeated", func(t *testing.T) {
 		s := start(t, steps+timed, "a unpaid 01", "a paid 02", "a paid 03", "a shipped 04", "a refunded 05", "a refunded 06")
-		s.says("ingest m.yaml", 1, "1 step that named only the state", `repeated "refunded", and may have been refund`)
+		s.says("ingest m.yaml", 1, "1 step with a repeated state")
+		s.says("deviations --summary -o json", 0, `repeated \"refunded\", and may have been refund`)
 	})
 	t.Run("adopted", func(t *testing.T) {
 		s := start(t, steps+timed, "a shipped 01", "a refunded 02")
-		s.says("ingest m.yaml", 1, "first seen 1 instance after the initial state")
+		s.says("ingest m.yaml", 1, "1 instance adopted")
 		s.write("m.yaml", "name: m\nunknown: adopt\nsource: {jsonl: {file: a.log}}\n"+steps+timed)
 		s.says("ingest m.yaml --read-again", 0)
 	})

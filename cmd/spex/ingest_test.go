@@ -31,8 +31,9 @@ panic: oops
 {"job":3}
 `
 
-func (s session) writeMapping(step string) {
-	s.write("m.yaml", "name: jobs\nsource: {jsonl: {file: '-', state_dir: "+s.sh.env["SPEX_NAMESPACE"]+"-state}}\nsteps:\n  - {spec: job, when: has(e.job), id: e.job, "+step+"}\n")
+func (s session) writeMapping(step string, keys ...string) {
+	s.write("m.yaml", "name: jobs\nsource: {jsonl: {file: '-', state_dir: "+s.sh.env["SPEX_NAMESPACE"]+"-state}}\nsteps:\n  - {spec: job, when: has(e.job), id: e.job, "+step+"}\n"+
+		strings.Join(keys, "\n"))
 }
 
 func TestIngest(t *testing.T) {
@@ -130,7 +131,7 @@ func anyDiscoverySession(s session, rounds int) {
 		lines += `{"job":8,"old":"","status":"start","did":"do-0","new":false}` + "\n"
 		lines += `{"job":8,"old":"start","status":"true","did":"do-1","new":false}` + "\n"
 		s.sh.stdin, s.sh.env["SPEX_NAMESPACE"] = lines, fmt.Sprint("seed-", seed)
-		s.writeMapping(steps[seed%uint64(len(steps))])
+		s.writeMapping(steps[seed%uint64(len(steps))], "unknown: adopt")
 		s.says("spec discover m.yaml --out job.yaml", 0)
 		s.says("spec apply job.yaml", 0)
 		s.says("ingest m.yaml", 0, "!refused", "!bad")

@@ -37,8 +37,8 @@ func (all Steps) Bounded(findings func() []int64) Steps {
 	widen(both, newer)
 	both.Request, both.Event, both.Steps, both.Merged = 0, 0, Steps{older, newer}.Most(), true
 	both.Seq = min(older.Seq, newer.Seq)
-	if newer.Reason == Restore {
-		both.Reason = Restore
+	if newer.Reason == Restore || both.Reason == NoAction { // rules know the data of a step that is missing only for NoAction
+		both.Reason = newer.Reason
 	}
 	if both.Undone != nil {
 		mergeUndone(both.Undone, newer.Undone)

@@ -32,6 +32,11 @@ func (s *Set) Counts(action string) bool { return s.rulesCounting(action) != 0 |
 // Mentions reports whether some rule applies to an action, expects it or counts it.
 func (s *Set) Mentions(action string) bool { return len(s.byAction[action]) > 0 }
 
+// Needs reports whether the lack of a step with an action could break a rule: some rule expects the action or counts it.
+func (s *Set) Needs(action string) bool {
+	return slices.ContainsFunc(s.byAction[action], func(u actionRole) bool { return u.closes || u.counts })
+}
+
 // Expects returns the actions that meet the deadline of the named rule. It returns nil if there is no such rule, or it has no deadline.
 func (s *Set) Expects(rule string) []string {
 	if i := s.Index(rule); i >= 0 {
