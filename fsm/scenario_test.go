@@ -542,7 +542,7 @@ func observedText(effect typesv1.Effect, kind typesv1.StepKind, o judge.Outcome,
 // TestOrderScenarios runs testdata/order, whose lines are those of testdata/observe. `t=2s` is an event time, counted from the
 // beginning of the scenario, and `db=1` makes it the time of a commit in that database, unless `commit=3s` gives that. `doubt=20s`
 // is the doubt about the time, and `by=a pid=1` the replica and its process, and `v=1` the version of a row. A process has one thread,
-// unless `thread=2` names another one, or `thread=none` none.
+// unless `thread=2` names another one, or `thread=none` none. `service=shop` names the service.
 // With `missing=refused`, the shard only hears that the step is missing, and with `time=unknown` that its time is unreadable.
 // `record=bad` stands for a record of a source that ingest could not map. `log=plain` is a record of a file, `log=whole` one of
 // a whole history, and `log=ahead` one that was read while another file was behind.
@@ -582,7 +582,7 @@ func timedLine(a args, m *Shard) *statev1.Command {
 		} else if a.Value("thread") != "none" && process != provenance.Typed {
 			process = provenance.InThread(process, a.Value("thread"))
 		}
-		step.Stamp = string(provenance.OfProcess(&typesv1.Sender{Replica: a.Value("by")}, process, "", nil))
+		step.Stamp = string(provenance.OfProcess(&typesv1.Sender{Service: a.Value("service"), Replica: a.Value("by")}, process, "", nil))
 	}
 	if why := a.Value("missing"); why != "" {
 		mark := &statev1.RefuseStep{Step: cmd.GetStep(), Missing: why, Several: a.Value("several") != ""}

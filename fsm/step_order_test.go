@@ -65,6 +65,32 @@ func TestCloseStepsProveAnOrderOnlyInOneThread(t *testing.T) {
 	})
 }
 
+func TestAServiceAndItsLogReportOneStep(t *testing.T) {
+	const called, logged = "; pay t=10.101s service=shop", "; pay t=10.103s at=a/1 log=plain "
+	for _, tt := range []struct {
+		name, script, want string
+		listed             bool
+	}{
+		{"its own log", called + logged + "service=shop", "", false},
+		{"the log is read first", logged + "service=shop" + called, "", false},
+		{"a log without a service", called + logged, "", true},
+		{"the log of another service", called + logged + "service=bank", "", true},
+		{"both report two payments", called + "; pay t=10.301s" + logged + "service=shop; pay t=10.303s at=a/2 log=plain", "pay", true},
+		{"a later payment in the log", called + "; pay t=12s at=a/1 log=plain service=shop", "pay", false},
+		{"the thread still proves an order", "; close t=10.1s service=shop" + called + logged + "service=shop", "close pay", false},
+		{"and so do versions", "; close t=10.1s v=1 by=b" + called + " v=2" + logged + "service=shop", "close pay", false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRental(t, "rental", feature.LoggedActions)
+			r.play("begin" + tt.script)
+			if got, listed := r.outcome(), r.counted(ledger.Merged); got != tt.want || listed != tt.listed {
+				t.Errorf("got %q and listed %t, want %q and %t", got, listed, tt.want, tt.listed)
+			}
+		})
+	}
+	playRentals(t, feature.LoggedActions, []rentalCase{{"two steps at earlier levels", "rental", "begin" + called + logged, "", "pay"}})
+}
+
 func TestAStepDatedBeforeTheBeginning(t *testing.T) {
 	playRentals(t, feature.Misdated, []rentalCase{
 		{"clears nothing", "rental", "begin; close t=20s; pay t=-5h", "close pay (time)", "(time)"},

@@ -214,7 +214,7 @@ func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEve
 	next := p.judge.RequestedStep(version, in, p.cmd, req)
 	if ofService {
 		next.EventTime = req.Arrived
-		found.seq = version.SameEventStepOf(in, &next)
+		found.seq = version.SameEventStepOf(in, &next, p.entry.Level)
 	} else {
 		found.seq, by = p.scanUntimedSteps(&next)
 	}
@@ -257,7 +257,7 @@ func (p *stepPipeline) scanUntimedSteps(next *judge.Step) (sameEvent uint64, by 
 		}
 		alike := moved || near && next.T.Action != ""
 		st.SetFlag(judge.NamedState, true)
-		if alike && !st.HasFlag(judge.ReportedTwice) && version.SameEvent(next, &st) {
+		if alike && !st.HasFlag(judge.ReportedTwice) && version.SameEvent(next, &st, p.entry.Level) {
 			sameEvent = seq
 		}
 	}

@@ -113,6 +113,8 @@ type sameEventStep struct {
 	seq uint64
 	// differs is set if the stored step and the request have different values in a field that the specification declares.
 	differs bool
+	// guessed is set if the two may also be one action that was taken twice: one is from a log, and they do not name the same service.
+	guessed bool
 }
 
 // findSameEventStep looks for a stored step that tells of the same event as a request. It returns the given insertion point, changed to
@@ -127,13 +129,14 @@ func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepReque
 		return at
 	}
 	next := p.judge.RequestedStep(version, in, p.cmd, req)
-	seq := version.SameEventStepOf(in, &next)
+	seq := version.SameEventStepOf(in, &next, p.entry.Level)
 	if seq == 0 {
 		return at
 	}
 	stored := in.History.At(seq)
 	at.kind = asSameEvent
 	at.sameEvent = sameEventStep{seq: seq, differs: version.RuleSet.Differ(cmp.Or(next.T.Action, stored.T.Action), stored.Data, next.Data)}
+	at.sameEvent.guessed = (stored.IsLoggedAction() || next.IsLoggedAction()) && !stored.Stamp.SameService(next.Stamp)
 	// If rules read previous values, a stored step that no replay may cross is not merged: the merged step would let a replay cross it.
 	crossesBarrier := version.RuleSet.Follows() && stored.HasFlag(judge.ReplayBarrier)
 	if seq == 1 || crossesBarrier {
@@ -157,14 +160,17 @@ func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *judge.StepReques
 	if revision == nil || revision.Refused != nil {
 		return notInserted()
 	}
-	p.countIfDataDiffers(at.sameEvent)
+	p.countIfInDoubt(at.sameEvent)
 	return stepInRevision(revision, seq)
 }
 
-// countIfDataDiffers counts a request as not checked if the stored step of the same event has other data.
-func (p *stepPipeline) countIfDataDiffers(sameEvent sameEventStep) {
-	if sameEvent.differs {
+// countIfInDoubt counts a request as not checked if the stored step of the same event has other data, or may be of another event.
+func (p *stepPipeline) countIfInDoubt(sameEvent sameEventStep) {
+	switch {
+	case sameEvent.differs:
 		p.shard.countDropped(p.rec.Key, p.rec, p.cmd, judge.ObservationEffect(ledger.DataDiffers))
+	case sameEvent.guessed:
+		p.shard.countDropped(p.rec.Key, p.rec, p.cmd, judge.ObservationEffect(ledger.Merged))
 	}
 }
 
@@ -172,7 +178,7 @@ func (p *stepPipeline) countIfDataDiffers(sameEvent sameEventStep) {
 // adds no second step. If the request names an action that the stored step does not vouch for, that action stays unjudged, so the request
 // counts as a dropped step that is not checked.
 func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRequest) stepInsertionResult {
-	p.countIfDataDiffers(at.sameEvent)
+	p.countIfInDoubt(at.sameEvent)
 	st, action := *p.in.History.At(at.sameEvent.seq), p.cmd.GetAction()
 	st.Flags |= judge.ReportedTwice | judge.MixedReporters
 	checked := action == "" || action == st.T.Action

@@ -49,6 +49,7 @@ var uncheckedTexts = map[ledger.Outcome]string{
 	ledger.DataDiffers:    "A service and a source have reported the step with different data. Spex has checked the values of only one of them.",
 	ledger.DeletedEarly:   "The instance is deleted, and its open deadline or timeout is not checked.",
 	ledger.SameState:      "The step only repeats the state, and is not checked: name its action, which rules need.",
+	ledger.Merged:         "A service and a log have reported the action at nearly one time. Spex has taken that for one step, but it may be two.",
 	ledger.NoEarlierState: "The change has only adopted the instance, and is not checked: nothing tells the state before it.",
 }
 

@@ -171,26 +171,30 @@ func (j *Judge) RequestedStep(version *SpecVersionState, in *Instance, c *statev
 
 // MergeSameEvent merges two steps that tell of the same event, one from a program and one from a source, and returns the step that replaces
 // both. stored is in the history, and next has just arrived. The program's step supplies the action, and the source's step the order
-// evidence. seq is the highest sequence number of the instance so far.
+// evidence, unless it is a line of a log that only its time orders. seq is the highest sequence number of the instance so far.
 func (j *Judge) MergeSameEvent(stored, next *Step, seq uint64) Step {
 	record, reported := stored, next
 	if next.HasFlag(FromSource) {
 		record, reported = next, stored
 	}
+	witness := record
+	if record.IsLoggedAction() && record.Source == 0 && reported.EventTime != 0 {
+		witness = reported
+	}
 	r, t := record.requestedTransition(), reported.requestedTransition()
 	st := *stored
 	st.T, st.Kind = &model.Transition{From: cmp.Or(r.From, t.From), Action: t.Action, To: cmp.Or(r.To, t.To)}, StepReported
-	st.EventTime, st.Data = cmp.Or(record.EventTime, reported.EventTime), j.MergeData(record.Data, reported.Data)
+	st.EventTime, st.Data = cmp.Or(witness.EventTime, reported.EventTime), j.MergeData(record.Data, reported.Data)
 	st.Stamp = reported.Stamp.Or(record.Stamp)
-	st.Source, st.Database = record.Source, record.Database
-	st.Flags = stored.Flags&ArrivedLate | record.Flags&HasVersion | Movable | FromSource | MixedReporters | ReportedTwice
+	st.Source, st.Database = witness.Source, witness.Database
+	st.Flags = stored.Flags&ArrivedLate | witness.Flags&(HasVersion|FromSource) | Movable | MixedReporters | ReportedTwice
 	st.SetFlag(namedOldState, st.T.From != "")
 	st.SetFlag(NamedState, st.T.To != "")
 	extra := st.EditExtra()
-	extra.CommitTime, extra.Major, extra.Minor = record.Extra.GetCommitTime(), record.Extra.GetMajor(), record.Extra.GetMinor()
-	extra.DoubtMillis, extra.LogPlace = record.Extra.GetDoubtMillis(), record.Extra.GetLogPlace()
+	extra.CommitTime, extra.Major, extra.Minor = witness.Extra.GetCommitTime(), witness.Extra.GetMajor(), witness.Extra.GetMinor()
+	extra.DoubtMillis, extra.LogPlace = witness.Extra.GetDoubtMillis(), witness.Extra.GetLogPlace()
 	extra.Causes = slices.Concat(stored.Extra.GetCauses(), next.Extra.GetCauses())
-	if record == next {
+	if witness == next {
 		extra.JoinedAfter = seq
 	}
 	return st

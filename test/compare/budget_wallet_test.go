@@ -18,6 +18,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/busy"
+	"github.com/spexio/spex/internal/verdict/provenance"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -153,6 +154,7 @@ func (s walletServer) encode(id string, steps []busy.Step) []byte {
 		batch.Transitions = append(batch.Transitions, &spexv1.TransitionRequest{
 			Id: id, RequestId: uuid.Must(uuid.NewV7()).String(), After: []string{spec.Initialisation},
 			Action: step.Action, Data: step.Data, EventTime: timestamppb.New(step.At), Sender: step.Sender,
+			Process: provenance.InThread("", "1"), // each writer is one thread
 		})
 	}
 	body, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(batch)

@@ -332,6 +332,11 @@ var guides = map[string]guide{
 		advice: "Report the action of such a step: in a mapping, add a step with 'action'.",
 		more:   "If these records are no steps, leave them out with 'when', or map 'event_id' for duplicates. " + thenMark,
 	},
+	Merged: {
+		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",
+		title: "a service and a log have reported one action", clause: "{amount} reported by both a service and a log",
+		advice: "Report each action in one way, or name the same service in the client and in the mapping of its log.", more: thenMark,
+	},
 	DataDiffers: {
 		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",
 		title: "steps were reported twice with different data", clause: "{amount} reported twice with different data",

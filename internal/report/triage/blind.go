@@ -47,6 +47,7 @@ const (
 	DeletedEarly   = "deleted_early"
 	SameState      = "same_state"
 	TooLate        = "too_late"
+	Merged         = "merged"
 	DataDiffers    = "data_differs"
 	Dropped        = "dropped"
 	OrderUnknown   = "order_unknown"

@@ -51,6 +51,8 @@ const (
 	DeletedEarly
 	// SameState is for a record that names only the state that its instance has, and may stand for a step that rules check or count.
 	SameState
+	// Merged is for a step that was taken for one that another reporter has reported, although it may be a second one.
+	Merged
 )
 
 // A source counts these unchecked outcomes by itself, and sends the counts as spexv1.RecordCount.
@@ -110,7 +112,7 @@ var outcomeNames = map[Outcome]string{
 	Judged: "judged", Repeated: "repeated", Unchanged: "unchanged", SkipUnknown: "skip_unknown", Deleted: "deleted", AlreadyBegun: "already_begun",
 	Unmatched: "unmatched", Dropped: "dropped", RivalColumn: "rival_column", ShardLost: "shard_lost", LacksStep: "lacks_step", BeginningLost: "beginning_lost",
 	CauseLost: "cause_lost", LostCommit: "lost_commit", Adopted: "adopted", RestoredGone: "restored_gone",
-	DeletedEarly: "deleted_early", SameState: "same_state", NoTime: "no_time", Emptied: "emptied", AdoptedUnasked: "adopted_unasked",
+	Merged: "merged", DeletedEarly: "deleted_early", SameState: "same_state", NoTime: "no_time", Emptied: "emptied", AdoptedUnasked: "adopted_unasked",
 }
 
 // Refused returns the outcome of a request that was refused for a reason.

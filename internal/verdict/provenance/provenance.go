@@ -147,6 +147,13 @@ func (s Stamp) IsTyped() bool {
 	return strings.HasSuffix(replica, beforeProcess+Typed)
 }
 
+// SameService reports whether two steps name one service.
+func (s Stamp) SameService(other Stamp) bool {
+	service, _ := s.sender()
+	otherService, _ := other.sender()
+	return service != "" && service == otherService
+}
+
 // SameThread reports whether two steps name one thread of one sender.
 func (s Stamp) SameThread(other Stamp) bool {
 	service, replica := s.sender()
