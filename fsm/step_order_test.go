@@ -83,7 +83,13 @@ func TestAServiceAndItsLogReportOneStep(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRental(t, "rental", feature.LoggedActions)
 			r.play("begin" + tt.script)
-			if got, listed := r.outcome(), r.counted(ledger.Merged); got != tt.want || listed != tt.listed {
+			got, listed := r.outcome(), false
+			entries, _ := r.shard.Ledger("default", "")
+			for _, e := range entries {
+				why, _ := e.Outcome()
+				listed = listed || why == ledger.Merged
+			}
+			if got != tt.want || listed != tt.listed {
 				t.Errorf("got %q and listed %t, want %q and %t", got, listed, tt.want, tt.listed)
 			}
 		})
