@@ -1028,7 +1028,7 @@ type TransitionRequest struct {
 	// times say. Unlike a position, it never makes a step a repetition: versions may arrive in any order, skip numbers, or be equal. It needs
 	// event_time, and excludes position.
 	Version *uint64 `protobuf:"varint,1100,opt,name=version,proto3,oneof" json:"version,omitempty"`
-	// Tells apart the processes of one sender; Spex keeps the first 128 bytes. If it is empty, the header Spex-Process counts.
+	// Who took the step, as PROCESS or PROCESS#THREAD in up to 128 bytes; see docs/api.md#threads. Default: the header Spex-Process.
 	Process       string `protobuf:"bytes,1101,opt,name=process,proto3" json:"process,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
