@@ -90,8 +90,11 @@ func TestLogPlacesBesideOtherEvidence(t *testing.T) {
 		{"a step from that level", created + ordered + "upgrade; " + lockWait, "new --[activate]-> active (no_log_place)", feature.LogPlaces - 1},
 		{"one topic needs no places", created + "activate at=b/1 t=5s place=none; order at=b/2 t=2s place=none", "activate; order", feature.LogPlaces},
 		{"nor does it follow them", created + "order at=b/1 t=2s place=1/9; activate at=b/2 t=3s place=1/2", "", feature.LogPlaces},
-		{"a service tells of the same change", created + "order at=b/1 t=2s place=1/2; order t=3.1s", "", feature.LogPlaces},
-		{"or of another", created + "order at=b/1 t=2s place=1/2; order t=4.1s", "order", feature.LogPlaces},
+		{"a service tells of the same change", created + "order at=b/1 t=2s place=1/2; order t=9.1s", "", feature.LogPlaces},
+		{"or of one after it arrived", created + "order at=b/1 t=9m59s place=1/2; minutes_later; order t=10m3.1s", "order", feature.LogPlaces},
+		{"a change waits for a service", created + "order t=5.1s; " + lockWait, "new --[activate]-> active (two_reporters)", feature.LogPlaces},
+		{"but not after it arrived", created + "activate at=c/1 t=9m59s place=1/3; minutes_later; order t=10m3.1s", "activate; order", feature.LogPlaces},
+		{"nor if its time is exact", created + "order t=5.1s; activate at=c/1 t=2.2s place=1/3", "activate; order", feature.LogPlaces},
 		{
 			"a row that its transaction wrote before the beginning",
 			"order at=b/1 t=1s place=1/1 mode=skip_unknown ahead=1; ->new mode=begins at=a/1 t=2s place=1/1; activate at=a/2 t=3s place=1/2",

@@ -27,7 +27,8 @@ func (st *Step) commit() timeline.Commit {
 // logLeavesOpen reports whether two steps are changes whose order only the log of their database could prove, and their places do not:
 // one has none, they are in different logs, or their times contradict the places.
 func (st *Step) logLeavesOpen(o *Step) bool {
-	if st.Extra.GetLogPlace() == nil && o.Extra.GetLogPlace() == nil || !st.needsLogPlace() || !o.needsLogPlace() {
+	eitherTells := st.Extra.GetLogPlace() != nil || o.Extra.GetLogPlace() != nil
+	if !eitherTells || !st.needsLogPlace() || !o.needsLogPlace() {
 		return false
 	}
 	a, b := st.commit(), o.commit()
@@ -52,12 +53,30 @@ func (st *Step) needsLogPlace() bool {
 	return ofOrderedStream && st.Happened()%int64(time.Second) == 0
 }
 
-// timeCutOff returns how much the database may have cut off the time of a change: a second if that time is a whole one, and else 0.
-func (st *Step) timeCutOff() int64 {
+// commitDelay returns how long after its time a change may have been committed. A whole second may be that in which its statement began,
+// and the commit then lies between that and the arrival, of which the clock may be a second behind. The result is 0 for other steps.
+func (st *Step) commitDelay() int64 {
 	if st.Extra.GetLogPlace() == nil || st.Happened()%int64(time.Second) != 0 {
 		return 0
 	}
-	return int64(time.Second)
+	return min(max(st.arrived()-st.Happened(), 0)+int64(time.Second), timeline.MaxCommitDelay)
+}
+
+// mayHaveWaitedFor reports whether the step is a change that may have been committed after o, which has a later time and no place in a log.
+func (st *Step) mayHaveWaitedFor(o *Step) bool {
+	delay := st.commitDelay()
+	if delay == 0 || o.Extra.GetLogPlace() != nil {
+		return false
+	}
+	return st.Happened() <= o.Happened() && o.Happened() <= st.Happened()+delay
+}
+
+// commitsLeaveOpen reports whether the order of two steps is not proved, since one is a change whose time may not be that of its commit.
+func (st *Step) commitsLeaveOpen(o *Step) bool {
+	if st.Extra.GetLogPlace() == nil && o.Extra.GetLogPlace() == nil {
+		return false
+	}
+	return st.logLeavesOpen(o) || st.mayHaveWaitedFor(o) || o.mayHaveWaitedFor(st)
 }
 
 // CommittedBefore reports whether the requested step and the stored step st are changes of one database, and the requested one is from an

@@ -263,7 +263,7 @@ func minTimeApart(apart int64, a, b *Step) int64 {
 	if apart < 0 { // the difference has overflowed
 		return apart
 	}
-	return max(apart-earlier.ClockUncertainty()-earlier.timeCutOff(), 0)
+	return max(apart-earlier.ClockUncertainty()-earlier.commitDelay(), 0)
 }
 
 // TimelineStep returns the order evidence of the step in the form by which package timeline sorts steps. seq is the step's sequence number,
@@ -377,7 +377,7 @@ func (st *Step) timesProveNoOrder(o *Step, c closeStepCriteria) bool {
 	if st.Happened() == 0 || o.Happened() == 0 || !st.hasNearTime(o, c) {
 		return false
 	}
-	if st.logLeavesOpen(o) {
+	if st.commitsLeaveOpen(o) {
 		return true
 	}
 	oneClock := st.Database != 0 && st.Database == o.Database
@@ -400,7 +400,7 @@ func (st *Step) hasNearTime(o *Step, c closeStepCriteria) bool {
 	if timeline.Close(st.Happened(), o.Happened()) || st.mayBeSkewed(o, c) {
 		return true
 	}
-	if st.sameTransaction(o) || st.logLeavesOpen(o) {
+	if st.sameTransaction(o) || st.commitsLeaveOpen(o) {
 		return true
 	}
 	dated := st.EventTime != 0 && o.EventTime != 0
