@@ -358,6 +358,9 @@ func TestAnAmendmentNamesATimeoutThatAccusesScheduledWork(t *testing.T) {
 	if got := draft.Guard.EarlyTimeouts; !slices.Equal(got, []string{"confirmed"}) {
 		t.Errorf("the timeouts of %v are named", got)
 	}
+	if got := draft.Guard.NewDeadlines; !slices.Contains(got, "leaves-confirmed") {
+		t.Errorf("the new deadlines are %v", got)
+	}
 }
 
 func TestAnAmendmentAddsNoDeadlineBesideAnEditedTimeout(t *testing.T) {

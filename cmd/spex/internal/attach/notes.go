@@ -46,7 +46,8 @@ func (r *result) warnings() (notes sentences) {
 		notes.add("%s could not be mapped, as the warnings say.", cli.Plural(r.Counts.Bad, "row"))
 	}
 	if len(broken) > 0 {
-		notes.add("Rules that are left out, with the number of instances that break them: %s.", strings.Join(broken, ", "))
+		notes.add("Rules that are left out, with the number of instances that break them: %s. "+
+			"Each is a comment in its file: if its instances are bugs, remove the # to switch it on.", strings.Join(broken, ", "))
 	}
 	if off > 0 {
 		notes.add("%s had no room, and will not be checked.", cli.Plural(off, "rule"))

@@ -44,9 +44,6 @@ func (s attachJSON) draw(w io.Writer, p cli.Painter) {
 	if len(broken) > 0 {
 		cli.Printf(w, "  Rows: %s\n", shortList(broken))
 	}
-	if slices.ContainsFunc(s.Specs, func(one attachedSpecJSON) bool { return len(one.SwitchedOff) > 0 }) {
-		cli.Printf(w, "  A rule that is left out is a comment in its file. If its rows are bugs, remove the # to switch it on.\n")
-	}
 	if rare > 0 {
 		cli.Printf(w, "  The files allow %s. The report names an example of each.\n", cli.Plural(rare, "rare step"))
 	}

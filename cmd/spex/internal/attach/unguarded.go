@@ -78,8 +78,7 @@ func (s attachJSON) drawGaps(w io.Writer) {
 	byTable("States in which a row may be stuck", func(t attachedTableJSON) []string { return t.Untimed })
 	drawList(w, "Deletions", strings.Fields(s.deletions()))
 	drawList(w, "Never checked", strings.Fields("one row against another of its table (duplicates, order, quotas), "+
-		"one time against another, rates such as a tax, an equation that no rule states, a column or child in states that its rules "+
-		"do not name, and all outside these tables."))
+		"one time against another, rates such as a tax, any equation or state of a column that no rule names, and all outside these tables."))
 }
 
 // unreadInShort names the other columns of a wide table, if they are far fewer.

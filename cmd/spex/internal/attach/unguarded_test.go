@@ -14,6 +14,8 @@ func TestTheScreenHidesNoLinkedTableAndNoColumn(t *testing.T) {
 	wants := []string{"keyless", "wide (all but id, price)", "(32 more in the report)"}
 	s.Tables[1].UncheckedIn = []string{"open", "shipped"}
 	wants = append(wants, "no rule looks at a child's rows: wide (open, shipped)")
+	s.Specs = []attachedSpecJSON{{table: "public.orders", Open: []string{"into cancelled for order-7"}}}
+	wants = append(wants, "left open for existing rows: orders (into cancelled for order-7)")
 	for i := range 40 {
 		option, column := fmt.Sprintf("--child table_%02d", i), fmt.Sprintf("column_%02d", i)
 		s.LeftOut = append(s.LeftOut, leftOutJSON{Option: option, tie: []guess.Tie{guess.Belongs, guess.Shared}[i%2]})
