@@ -31,6 +31,9 @@ func readOutcome(t *testing.T, c *client.Client) outcome {
 			t.Fatal(err)
 		}
 		v := verdict{unchecked: in.GetUncheckedRules(), adopted: in.GetAdopted()}
+		for _, d := range in.GetPossibleDeviations() {
+			v.possible = append(v.possible, d.GetRule())
+		}
 		for step, err := range c.History(t.Context(), in.GetId()) {
 			if err != nil {
 				t.Fatal(err)
@@ -119,6 +122,9 @@ func disagreements(got verdict, possible []verdict, first record, mayAdopt bool)
 		}
 	}
 	excused := func(rule string) bool {
+		if slices.Contains(possible[0].looped, rule) && slices.Contains(slices.Concat(got.possible, got.unchecked), rule) {
+			return true
+		}
 		return slices.Contains(got.unchecked, rule) && (taken || slices.Contains(doubtful, rule))
 	}
 	for _, f := range unfounded {
@@ -131,7 +137,7 @@ func disagreements(got verdict, possible []verdict, first record, mayAdopt bool)
 		missing = without(missing, []finding{{"forbidden", "", first.hour}})
 	}
 	for _, f := range missing {
-		if !excused(f.rule) {
+		if f.rule == "" && f.kind != "timeout" || !excused(f.rule) {
 			faults = append(faults, fmt.Sprint("missed: ", f))
 		}
 	}

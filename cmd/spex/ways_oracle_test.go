@@ -89,6 +89,11 @@ type verdict struct {
 	doubtful []string
 	// unproven has the deadlines that a missed step may have met in time. If the timers were first, their findings are withdrawn.
 	unproven []finding
+	// possible has the rules with a possible deviation, and "" for a timeout. Only Spex sets it.
+	possible []string
+	// looped has the rules, and "" for the transition timeout, that depend on whether a record which repeats a state was a step. Only the
+	// oracle sets it.
+	looped []string
 	// passed has the recalls that held at a step. Only the oracle sets it.
 	passed []string
 }
@@ -287,9 +292,47 @@ func (s naiveSpec) judge(records []record, end int, adoptedIn string) (verdicts 
 			d.judge(s, steps, end, &v)
 		}
 		s.judgeTimeouts(steps, end, &v)
+		v.looped = s.needingLoops(steps)
 		verdicts = append(verdicts, v)
 	}
 	return verdicts
+}
+
+// needingLoops returns the result for verdict.looped. A record that repeats a state may be any action that keeps this state.
+func (s naiveSpec) needingLoops(steps []happening) (rules []string) {
+	for _, h := range steps {
+		for _, e := range s.edges {
+			if len(h.repeats) == 0 || e.from != h.state || e.to != h.state {
+				continue
+			}
+			_, hasOwnTimeout := s.stay[h.state]
+			if e.action != remark && !hasOwnTimeout {
+				rules = append(rules, "")
+			}
+			rules = append(rules, s.rulesNeeding(e.action)...)
+		}
+	}
+	return rules
+}
+
+// rulesNeeding returns the rules that count an action or expect it.
+func (s naiveSpec) rulesNeeding(action string) (rules []string) {
+	for _, c := range s.conditions {
+		if c.counts(action) {
+			rules = append(rules, c.name)
+		}
+	}
+	for _, c := range s.recalls {
+		if slices.Contains(c.counted, action) {
+			rules = append(rules, c.name)
+		}
+	}
+	for _, d := range s.deadlines {
+		if slices.Contains(d.expect, action) {
+			rules = append(rules, d.name)
+		}
+	}
+	return rules
 }
 
 func overlap(a, b []string) bool {

@@ -121,7 +121,7 @@ func (d *debezium) read(c *change, tr *trail) (record source.Record, before, aft
 	switch c.op {
 	case "c", "u", "r", "d":
 	case "t":
-		return source.Record{Kind: source.Truncate}, "null", "null", nil
+		return source.Record{Kind: source.Truncate}, "null", "{}", nil
 	case "m":
 		return record, "", "", nil // a message in the database's log
 	default:

@@ -171,7 +171,7 @@ func TestFlattenedRows(t *testing.T) {
 	r.expect(message(key, ""), 0, "")
 	r.expect(message(`{"id":2}`, ""), source.Delete, `{"id":2}`)
 	r.expect(message("", ""), 0, "error: names no row")
-	r.expect(message("", "", "__op=t"), 0, "")
+	r.expect(message("", "", "__op=t"), source.Truncate, "{}")
 	r.expect(rowChange("c", 1, "null", "{}", ""), 0, "error: set envelope: debezium")
 
 	first, again := r.next(message(key, `{"id":1,"__lsn":5,"__ts_ms":8,"__source_ts_ms":7}`)), r.next(message(key, `{"id":1,"__lsn":5,"__ts_ms":9}`))

@@ -84,7 +84,7 @@ var envelopeCases = []struct {
 	{envelope: "debezium", in: message("", `{"op":"d","before":{"id":1}}`), want: `{"op":"d","before":{"id":1},"after":null}`, kind: source.Delete},
 	{envelope: "debezium", in: message(`{"id":1}`, "")},
 	{envelope: "debezium", in: message(`{"id":1}`, `{"schema":null,"payload":null}`)},
-	{envelope: "debezium", in: message("", `{"op":"t"}`)},
+	{envelope: "debezium", in: message("", `{"op":"t"}`), want: `{"op":"t","before":null,"after":{}}`, kind: source.Truncate},
 	{envelope: "debezium", in: message("", `{"op":"m"}`)},
 	{envelope: "debezium", in: message("1", `{"op":"d"}`), want: "error: names no row"},
 	{envelope: "debezium", in: message("", `{"id":1,"state":"done"}`), want: "error: set envelope: flattened"},
