@@ -30,7 +30,7 @@ const tankMapping = `name: tanks
 source: {jsonl: {file: %q, follow: true, state_dir: %q}}
 on_bad_record: stop
 steps:
-  - {spec: tank, id: e.tank, action: e.action, begins: e.action == "install", data: {litres: e.litres}}
+  - {spec: tank, id: e.tank, action: e.action, begins: e.action == "install", data: {litres: e.litres}, time: e.at}
 `
 
 type tankStep struct {
@@ -108,7 +108,8 @@ func (k *tanks) write() {
 			continue
 		}
 		next := life[len(steps)]
-		if _, err := fmt.Fprintf(k.log, `{"tank":"%d","action":%q,"litres":%d}`+"\n", tank, next.action, next.litres); err != nil {
+		const line = `{"tank":"%d","action":%q,"litres":%d,"at":%q}` + "\n"
+		if _, err := fmt.Fprintf(k.log, line, tank, next.action, next.litres, time.Now().Format(time.RFC3339Nano)); err != nil {
 			k.s.t.Error(err)
 		}
 		k.written[tank] = append(steps, next)
