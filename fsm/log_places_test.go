@@ -80,25 +80,26 @@ func TestLogPlacesBesideOtherEvidence(t *testing.T) {
 	const (
 		created  = "->new mode=begins at=a/1 t=1s place=1/1; "
 		lockWait = "activate at=c/1 t=2s place=1/3"
+		level    = feature.LogPlaces
 		ordered  = "order at=b/1 t=5s place=1/2; "
 	)
 	for _, tt := range []struct {
 		name, script, want string
 		level              uint32
 	}{
-		{"the level before", created + ordered + lockWait, "activate; order", feature.LogPlaces - 1},
-		{"a step from that level", created + ordered + "upgrade; " + lockWait, "new --[activate]-> active (no_log_place)", feature.LogPlaces - 1},
-		{"one topic needs no places", created + "activate at=b/1 t=5s place=none; order at=b/2 t=2s place=none", "activate; order", feature.LogPlaces},
-		{"nor does it follow them", created + "order at=b/1 t=2s place=1/9; activate at=b/2 t=3s place=1/2", "", feature.LogPlaces},
-		{"a service tells of the same change", created + "order at=b/1 t=2s place=1/2; order t=9.1s", "", feature.LogPlaces},
-		{"or of one after it arrived", created + "order at=b/1 t=9m59s place=1/2; minutes_later; order t=10m3.1s", "order", feature.LogPlaces},
-		{"a change waits for a service", created + "order t=5.1s; " + lockWait, "new --[activate]-> active (two_reporters)", feature.LogPlaces},
-		{"but not after it arrived", created + "activate at=c/1 t=9m59s place=1/3; minutes_later; order t=10m3.1s", "activate; order", feature.LogPlaces},
-		{"nor if its time is exact", created + "order t=5.1s; activate at=c/1 t=2.2s place=1/3", "activate; order", feature.LogPlaces},
+		{"the level before", created + ordered + lockWait, "activate; order", level - 1},
+		{"a step from that level", created + ordered + "upgrade; " + lockWait, "new --[activate]-> active (no_log_place)", level - 1},
+		{"one topic needs no places", created + "activate at=b/1 t=5s place=none; order at=b/2 t=2s place=none", "activate; order", level},
+		{"nor does it follow them", created + "order at=b/1 t=2s place=1/9; activate at=b/2 t=3s place=1/2", "", level},
+		{"a service tells of the same change", created + "order at=b/1 t=2s place=1/2; order t=9.1s", "", level},
+		{"or of one after it arrived", created + "order at=b/1 t=9m59s place=1/2; minutes_later; order t=10m3.1s", "order", level},
+		{"a change waits for a service", created + "order t=5.1s; " + lockWait, "new --[activate]-> active (two_reporters)", level},
+		{"not once it arrived", created + "activate at=c/1 t=9m59s place=1/3; minutes_later; order t=10m3s", "activate; order", level},
+		{"nor if its time is exact", created + "order t=5.1s; activate at=c/1 t=2.2s place=1/3", "activate; order", level},
 		{
 			"a row that its transaction wrote before the beginning",
 			"order at=b/1 t=1s place=1/1 mode=skip_unknown ahead=1; ->new mode=begins at=a/1 t=2s place=1/1; activate at=a/2 t=3s place=1/2",
-			"", feature.LogPlaces,
+			"", level,
 		},
 	} {
 		r := newRental(t, "plan", tt.level)

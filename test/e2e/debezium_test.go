@@ -48,8 +48,8 @@ type orderCourse struct {
 }
 
 var orderCourses = []orderCourse{
-	{name: "the shipment waits for the payment", first: []string{lockOrder, holdLock, payOrder}, second: []string{shipOrder}, waits: true},
-	{name: "the payment waits for the shipment", first: []string{lockOrder, holdLock, shipOrder}, second: []string{payOrder}, waits: true, faulty: true},
+	{name: "the shipment waits", first: []string{lockOrder, holdLock, payOrder}, second: []string{shipOrder}, waits: true},
+	{name: "the payment waits", first: []string{lockOrder, holdLock, shipOrder}, second: []string{payOrder}, waits: true, faulty: true},
 	{name: "paid and shipped at once", first: []string{payOrder}, second: []string{shipOrder}},
 	{name: "shipped and paid at once", first: []string{shipOrder}, second: []string{payOrder}, faulty: true},
 	{name: "one slow transaction", first: []string{shipOrder, holdLock, payOrder}},
@@ -190,7 +190,8 @@ steps:
 		for _, c := range changes {
 			if c.table == table {
 				value, _ := json.Marshal(r.value(c)) // it has only texts and numbers
-				records = append(records, &kgo.Record{Topic: "main.shop." + table, Key: fmt.Appendf(nil, `{"id":%s}`, c.after["id"]), Value: value})
+				key := fmt.Appendf(nil, `{"id":%s}`, c.after["id"])
+				records = append(records, &kgo.Record{Topic: "main.shop." + table, Key: key, Value: value})
 			}
 		}
 		if err := producer.ProduceSync(t.Context(), records...).FirstErr(); err != nil {

@@ -73,7 +73,7 @@ func (c *change) placeInWAL() *typesv1.LogPlace {
 }
 
 // placeOfGTID reads the number of a transaction, which is the same in the binary log of each replica. MariaDB writes DOMAIN-SERVER-NUMBER,
-// and a domain goes on counting after a failover. MySQL writes UUID:NUMBER, and each server counts by itself, also if a group shares the UUID.
+// and a domain goes on counting after a failover. MySQL writes UUID:NUMBER, and each server counts by itself, even in a group.
 func (c *change) placeOfGTID() *typesv1.LogPlace {
 	gtid := c.origin.Get("gtid").Str
 	if uuid, digits, ofMySQL := strings.CutLast(gtid, ":"); ofMySQL {

@@ -35,7 +35,8 @@ func changeOfTable(envelope, table, origin string) *kgo.Record {
 // orderInLog says what the records of two changes tell about their transactions.
 func orderInLog(a, b source.Record) string {
 	commit := func(r source.Record) timeline.Commit {
-		return timeline.Commit{Place: timeline.LogPlace{Log: r.LogPlace.GetLog(), Major: r.LogPlace.GetMajor(), Minor: r.LogPlace.GetMinor()}}
+		p := r.LogPlace
+		return timeline.Commit{Place: timeline.LogPlace{Log: p.GetLog(), Major: p.GetMajor(), Minor: p.GetMinor()}}
 	}
 	order, known := commit(a).CompareInLog(commit(b))
 	switch {
@@ -83,7 +84,7 @@ func TestChangesHaveTheOrderOfTheirLog(t *testing.T) {
 		{"PostgreSQL with lsn alone", shop, `"lsn":9`, `"lsn":10`, "no place"},
 		{"SQL Server", shop, `"commit_lsn":"00000027:00000758:00ff"`, `"commit_lsn":"00000027:0000075a:0001"`, "before"},
 		{"SQL Server, the next file", shop, `"commit_lsn":"0000002a:00000010:0001"`, `"commit_lsn":"00000029:00000758:0005"`, "after"},
-		{"SQL Server, one transaction", shop + `"commit_lsn":"00000027:00000758:0005",`, `"event_serial_no":1`, `"event_serial_no":2`, "together"},
+		{"SQL Server, together", shop + `"commit_lsn":"00000027:00000758:0005",`, `"event_serial_no":1`, `"event_serial_no":2`, "together"},
 		{"MongoDB", shop, `"ord":9`, `"ord":10`, "before"},
 		{"MongoDB, the next second", `"name":"main",`, at + `"ord":9`, `"ts_ms":1700000001000,"ord":1`, "before"},
 		{"no time", `"name":"main",`, binlog(1, "b.1", 9), binlog(1, "b.1", 10), "no place"},
