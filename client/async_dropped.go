@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +22,7 @@ import (
 )
 
 const (
-	// maxDropped bounds the dropped calls that a client remembers. Further ones are only counted.
+	// maxDropped bounds the dropped calls that a client remembers. Further ones share one name, without an instance.
 	maxDropped = 100_000
 	// droppedAfter is how long a program has to repeat a call for which the queue had no room.
 	droppedAfter = 2 * time.Second
@@ -87,11 +88,17 @@ func (d *droppedCalls) add(sc stepCall, counts bool) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.calls[name] == nil && len(d.calls) >= maxDropped {
+		name = callName{}
+		d.count++
+	}
 	switch first := d.calls[name]; {
+	case first != nil && name == callName{}:
 	case first != nil:
 		first.at = time.Now()
-	case len(d.calls) == maxDropped:
-		d.count++
+	case name == callName{}: // it stands for any steps from its time until the cluster hears of it
+		step := &spexv1.MissingStep{EventTime: cmp.Or(sc.step.GetEventTime(), timestamppb.Now())}
+		d.calls[name] = &droppedCall{step: step, at: time.Now(), unchecked: sc.unchecked}
 	default:
 		step := protocol.NameLostStep(sc.step)
 		step.Id, step.Action, step.RequestId = name.id, name.action, sc.request().GetRequestId()

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/accounts"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/wire/callctx"
@@ -19,9 +20,42 @@ const countsPerCommand = 24
 // CountRefusal counts a request that the API server has refused by itself. ctx is that of the call.
 func (n *Node) CountRefusal(ctx context.Context, r accounts.Refusal) { n.refusals.Add(ctx, r) }
 
-// CountDropped stores how many steps a client has given up. ctx is that of the call. It is idempotent.
+// CountDropped stores how many steps a client has given up, and tells every shard of those that name no instance. ctx is that of the call.
+// It is idempotent.
 func (n *Node) CountDropped(ctx context.Context, dropped *spexv1.DroppedSteps) error {
-	return n.refusals.StoreDropped(ctx, dropped)
+	if err := n.refusals.StoreDropped(ctx, dropped); err != nil {
+		return err
+	}
+	parts := accounts.StrayLosses(ctx, n.catalog.machine, dropped)
+	if len(parts) == 0 || n.catalog.writeLevel() < feature.StrayLosses {
+		return nil
+	}
+	request := func() *peerv1.ForwardRequest {
+		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_StrayLosses{StrayLosses: &peerv1.StrayLossesRequest{Parts: parts}}}
+	}
+	for _, answer := range n.router.OnAll(ctx, false, request) {
+		if answer.Err != nil {
+			return answer.Err
+		}
+	}
+	return nil
+}
+
+// serveStrayLosses has the shard keep missing steps whose instances are unknown, and excuse the faults that it has found before.
+func (r *replica) serveStrayLosses(ctx context.Context, parts []*statev1.StrayLosses) error {
+	var cmds []*statev1.Command
+	for _, part := range parts {
+		cmds = append(cmds, &statev1.Command{Kind: &statev1.Command_RecordStrayLosses{RecordStrayLosses: part}})
+	}
+	if err := r.proposeMarks(ctx, cmds); err != nil {
+		return err
+	}
+	for _, part := range parts {
+		if err := r.proposeMarks(ctx, r.machine.ExcusesFor(part)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // MarkMissing marks the instances of steps that no shard will see.

@@ -91,16 +91,24 @@ func (r *replica) serveLostCommits(ctx context.Context, req *spexv1.MarkLostComm
 		page, last := search.Page(req.GetPageToken())
 		cmds, resp.NextPageToken = append(cmds, page...), last
 	}
+	if err := r.proposeMarks(ctx, cmds); err != nil {
+		return nil, err
+	}
+	return resp, nil
+}
+
+// proposeMarks has the shard apply commands that tell of missing steps. After an error, the caller's request must be sent again.
+func (r *replica) proposeMarks(ctx context.Context, cmds []*statev1.Command) error {
 	for part := range slices.Chunk(cmds, marksAtOnce) {
 		applied, err := r.group.ProposeAll(ctx, part)
 		if err != nil {
-			return nil, inDoubt(err)
+			return inDoubt(err)
 		}
 		for _, one := range applied {
 			if one.Result.Err != nil { // as after a split
-				return nil, refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "shard %d has not marked all instances (%v): try again", r.id, one.Result.Err)
+				return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "shard %d has not marked all instances (%v): try again", r.id, one.Result.Err)
 			}
 		}
 	}
-	return resp, nil
+	return nil
 }

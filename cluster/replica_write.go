@@ -7,6 +7,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/wire/callctx"
@@ -81,6 +82,8 @@ func (r *replica) serveKind(ctx context.Context, req *peerv1.ForwardRequest) (*p
 	case *peerv1.ForwardRequest_LostCommits:
 		resp, err := r.serveLostCommits(ctx, kind.LostCommits)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_LostCommits{LostCommits: resp}}, err
+	case *peerv1.ForwardRequest_StrayLosses:
+		return &peerv1.ForwardResponse{}, r.serveStrayLosses(ctx, kind.StrayLosses.GetParts())
 	case *peerv1.ForwardRequest_MissingStep:
 		_, err := r.write(ctx, &statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: kind.MissingStep}})
 		return &peerv1.ForwardResponse{}, err
@@ -109,7 +112,11 @@ type shardApplied struct {
 }
 
 func (r *replica) serveInit(ctx context.Context, principal, refused string, req *spexv1.InitInstanceRequest) (*spexv1.StepResponse, error) {
-	return r.beginInstance(ctx, req, principal, api.InitCommand(req, req.GetSpecVersion(), refused))
+	cmd := api.InitCommand(req, req.GetSpecVersion(), refused)
+	if r.node.catalog.writeLevel() >= feature.IDClashes {
+		cmd.GetInitInstance().Specs = callctx.LimitsFrom(ctx).In(req.GetNamespace())
+	}
+	return r.beginInstance(ctx, req, principal, cmd)
 }
 
 // serveMock applies a request of MockInstance to this shard.

@@ -92,7 +92,8 @@
 //
 // The shard records that a step is missing when it refuses or drops one, when a sender says so, and after a restore (missing_steps.go).
 // Package judge says what follows from that. The missing steps of an identifier without an instance are kept like a tombstone, and such
-// records may fill only half of the limit for tombstones.
+// records may fill only half of the limit for tombstones. A missing step whose instance is unknown is kept for its specification
+// (stray_losses.go), and a step that may belong to another instance with the same identifier counts as missing (id_clashes.go).
 //
 // # Restores and recoveries
 //

@@ -340,7 +340,7 @@ func (oc *requestOutcomeCounter) countRecords(cmd *statev1.CountRecords) machine
 		key := ledger.OutcomeKey(c.GetNamespace(), c.GetSpec(), c.GetReporter(), outcome)
 		added := s.judge.Ledger.CountRun(key, c.GetRun(), at, c.GetDetail(), example)
 		unattributed := outcome.IsUnchecked() && example == nil && added > c.GetMarked()
-		if unattributed && s.machine.Level >= feature.AllHoles {
+		if unattributed && s.machine.Level >= feature.AllHoles && s.machine.Level < feature.StrayLosses {
 			s.judge.Ledger.RecordUnattributed(key, at)
 		}
 	}

@@ -332,6 +332,9 @@ func (s *Shard) applyFire(c *statev1.FireTimeout) machine.Result {
 // entry. It stores the instance's record if that has changed, and returns whether any of them had passed.
 func (s *Shard) fireDeadlines(rec *judge.InstanceRecord, until int64) (fired bool) {
 	fired, changed := s.judge.JudgeDeadlines(rec, until)
+	if fired {
+		s.missingSteps().excuseByStrayLosses(rec, judge.Arrival{})
+	}
 	if changed {
 		s.storeRecord(rec)
 	}

@@ -167,7 +167,7 @@ func (s *Shard) loseOrphanedHeldSteps(namespace string) {
 		}
 		for _, st := range s.removeHeld(h.key, func(rec *judge.InstanceRecord, st heldStep) bool { return st.hasValues() && s.isOrphaned(rec, st) }) {
 			s.reportLostStep(s.loadRecord(h.key), h.key, st, typesv1.LossReason_LOSS_REASON_INSTANCE_GONE)
-			s.outcomes.countRemoved(st, ledger.LostStep)
+			s.outcomes.countRemoved(st, s.outcomeOfLost(typesv1.LossReason_LOSS_REASON_INSTANCE_GONE))
 		}
 	}
 }

@@ -519,12 +519,29 @@ func (s *Shard) takeHeld(key machine.Key, st heldStep) (took []machine.StepRef, 
 		s.outcomes.count(st.cmd, ledger.BeginningLost)
 	} else {
 		s.reportLostStep(rec, key, st, reason)
-		s.outcomes.count(st.cmd, ledger.LostStep)
+		s.outcomes.count(st.cmd, s.outcomeOfLost(reason))
 	}
 	if reason != typesv1.LossReason_LOSS_REASON_INSTANCE_GONE {
 		recorder.recordStep(st.cmd, missingstep.Lost, st.arrived)
 	}
 	return nil, false
+}
+
+// lostOutcomes says for each reason how a held step counts that cannot be applied: like the refusal that it would have got without the
+// hold, unless its instance has never begun.
+var lostOutcomes = map[typesv1.LossReason]ledger.Outcome{
+	typesv1.LossReason_LOSS_REASON_NO_INSTANCE:       ledger.BeginningLost,
+	typesv1.LossReason_LOSS_REASON_INSTANCE_GONE:     ledger.Refused(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND),
+	typesv1.LossReason_LOSS_REASON_STATE_NEEDED:      ledger.Refused(typesv1.Reason_REASON_INVALID_ARGUMENT),
+	typesv1.LossReason_LOSS_REASON_PERMISSION_DENIED: ledger.Refused(typesv1.Reason_REASON_PERMISSION_DENIED),
+	typesv1.LossReason_LOSS_REASON_MODEL_LIMIT:       ledger.Refused(typesv1.Reason_REASON_MODEL_LIMIT),
+}
+
+func (s *Shard) outcomeOfLost(reason typesv1.LossReason) ledger.Outcome {
+	if s.machine.Level < feature.LostIsUnchecked {
+		return ledger.LostStep
+	}
+	return lostOutcomes[reason]
 }
 
 // EndHoldResult is the result of the command EndHold, which releases those held steps of an identifier whose time to wait is up.
@@ -649,8 +666,7 @@ func (s *Shard) reportLostStep(rec *judge.InstanceRecord, key machine.Key, st he
 		}
 		s.keepLostStep(rec, key, report.Lost)
 	}
-	s.judge.Report(report)
-	countLostImpact(&s.judge.Impact, rec.Instance(), report, st)
+	s.publishLost(rec.Instance(), report, st)
 }
 
 // reportLostStepByScope reports a held step that cannot be applied, and whose identifier has no specification, or one for which the step
@@ -687,9 +703,8 @@ func (s *Shard) reportLostStepByScope(rec *judge.InstanceRecord, key machine.Key
 		if len(sc) == 1 { // with several possible specifications, the report could show the step's data to readers of the wrong one
 			report.Data = st.cmd.GetData()
 		}
-		if s.hasVersionOf(specKey) {
-			s.judge.Report(report)
-			countLostImpact(&s.judge.Impact, nil, report, st)
+		if s.hasVersionOf(specKey) || s.machine.Level >= feature.LostIsUnchecked {
+			s.publishLost(nil, report, st)
 			continue
 		}
 		s.judge.Reports.Add(report, s.machine.Now)
@@ -740,9 +755,15 @@ func (s *Shard) keepLostStep(rec *judge.InstanceRecord, key machine.Key, lost *s
 	s.storeRecord(next)
 }
 
-// countLostImpact counts a held step that could not be applied in c, which counts findings by time and by the sender's release. r is the
-// report that the step st is lost, and must have its Time set. The instance in is nil if the step has none.
-func countLostImpact(c *judge.AffectedInstanceCounter, in *judge.Instance, r *statev1.ReportRecord, st heldStep) {
+// publishLost adds r, the report that the held step st is lost, to the shard's feed. Below feature.LostIsUnchecked, it also counts the step
+// as a deviation. The instance in is nil if the step has none.
+func (s *Shard) publishLost(in *judge.Instance, r *statev1.ReportRecord, st heldStep) {
+	if s.machine.Level >= feature.LostIsUnchecked {
+		s.judge.Reports.Add(r, s.machine.Now)
+		return
+	}
+	s.judge.Report(r)
+	c := &s.judge.Impact
 	key, _ := ledger.KeyOf(r)
 	if c.Active() && key.Spec != "" {
 		c.Count(in, impact.Finding{Key: c.KeyOf(key), Release: judge.PayloadOf(st.cmd).Stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})

@@ -303,6 +303,9 @@ func (s *Shard) applyVerdict(c *statev1.RecordVerdict) machine.Result {
 		judgement = &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_OK}
 	}
 	s.storeVerdict(w, judgement)
+	if judgement.GetVerdict() != typesv1.Verdict_VERDICT_OK {
+		s.missingSteps().excuseByStrayLosses(s.loadRecord(ref.Key), judge.Arrival{})
+	}
 	return machine.Result{Value: &VerdictResult{Ref: ref, First: true, Judgement: judgement}}
 }
 

@@ -156,6 +156,9 @@ func (s *Shard) applyNewObservation(key machine.Key, rec *judge.InstanceRecord, 
 	case in != nil && c.GetIncarnation() != 0 && c.GetIncarnation() != in.Incarnation:
 		return refuseOtherIncarnation(rec, c.GetIncarnation())
 	case in != nil && o.GetSpec() != "" && o.GetSpec() != in.Spec.Name:
+		if err := s.missingSteps().recordObservedClash(rec, c); err != nil {
+			return machine.Result{Err: err}
+		}
 		return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
 			"the identifier %q is in use by an instance of %s, not of %s: give the instances of each specification identifiers of their own, for example by a prefix",
 			key.ID, in.Spec.Name, o.GetSpec())
@@ -249,6 +252,8 @@ func (s *Shard) observe(key machine.Key, rec *judge.InstanceRecord, c *statev1.S
 		return s.beginObserved(key, rec, c, req)
 	case in == nil:
 		return s.sourceWaits().skipOrHold(key, rec, c, req)
+	case s.missingSteps().mayBeOfRival(rec, c):
+		return s.missingSteps().skipStepOfRival(rec, c, req)
 	case contradictsGuess(in, c):
 		return s.dropObservation(key, rec, c, judge.EffectOutOfOrder)
 	case s.sourceWaits().waitedInVain(rec, c, req):
@@ -338,6 +343,7 @@ func (s *Shard) beginObserved(key machine.Key, rec *judge.InstanceRecord, c *sta
 	}
 	s.judge.NoteClaim(&req.OrderEvidence, version, c, continues)
 	p := s.pipelineFor(next, version, nil)
+	p.observation = o
 	judged := p.judgePlanned(append([]judge.StepFromObservation{first}, rest...), req)
 	if ended == "" {
 		s.judge.CountUnaskedAdoption(next, o.GetReading())

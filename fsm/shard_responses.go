@@ -116,8 +116,9 @@ func (s *Shard) respondToRetry(rec *judge.InstanceRecord, id string, kind reques
 		return machine.Result{}, false
 	}
 	e, ok := rec.Window.Find(id)
-	// A plain step that was dropped as too late is remembered under the kind of an observation that stored no step.
-	if e.Kind == requests.Observe && e.Effect == judge.EffectOutOfOrder && kind == requests.Step {
+	// A plain step that was dropped as too late, or skipped, is remembered under the kind of an observation that stored no step.
+	isLeftOut := e.Effect == judge.EffectOutOfOrder || e.Effect == judge.EffectSkipped
+	if e.Kind == requests.Observe && isLeftOut && kind == requests.Step {
 		kind = requests.Observe
 	}
 	switch {

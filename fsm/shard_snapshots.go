@@ -101,7 +101,7 @@ func (s *Shard) snapshotView(records *recordstore.PinnedRecords) *snapshot.View 
 	counts, marks, entries := s.judge.Tallies.Clone(), s.highWaterMarks.tree.Copy(), s.judge.Ledger.Pinned()
 	awaiting, held, catalogQueue, log := s.judge.Awaiting.Copy(), s.held.Copy(), s.judge.CatalogQueue.Copy(), s.judge.Reports.Clone()
 	impacts := s.judge.Impact.Counts.Pinned()
-	restored := s.restore.reports
+	restored, strays := s.restore.reports, s.strayLosses.records()
 	return snapshot.NewView(s.machine.Index, func(emit func(*statev1.Record) error) error {
 		if err := emit(&statev1.Record{Kind: &statev1.Record_ShardHeader{ShardHeader: header}}); err != nil {
 			return err
@@ -146,6 +146,11 @@ func (s *Shard) snapshotView(records *recordstore.PinnedRecords) *snapshot.View 
 		}
 		if err := machine.ForEach(marks, func(m *highWaterMark) error { return emit(m.record()) }); err != nil {
 			return err
+		}
+		for _, r := range strays {
+			if err := emit(r); err != nil {
+				return err
+			}
 		}
 		for _, r := range restored {
 			if err := emit(&statev1.Record{Kind: &statev1.Record_Report{Report: r}}); err != nil {
@@ -333,7 +338,7 @@ func (s *Shard) replaceState(next *Shard) {
 		next.machine.Index, next.machine.Now, next.machine.NewestLedTerm, next.machine.Stage
 	s.records, s.judge.Specs, s.dropped, s.judge.Awaiting = next.records, next.judge.Specs, next.dropped, next.judge.Awaiting
 	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
-	s.heldByNamespace = next.heldByNamespace
+	s.heldByNamespace, s.strayLosses = next.heldByNamespace, next.strayLosses
 	s.judge.CatalogQueue, s.judge.NextQueueID, s.judge.Reports, s.liveCount =
 		next.judge.CatalogQueue, next.judge.NextQueueID, next.judge.Reports, next.liveCount
 	s.judge.SoonestDeadline, s.retention, s.judge.Tallies, s.judge.Ledger = 0, next.retention, next.judge.Tallies, next.judge.Ledger
@@ -501,6 +506,8 @@ func (l *snapshotLoader) apply(r *statev1.Record) error {
 		l.shard.erasedInitRequests.add(kind.ErasedRequests)
 	case *statev1.Record_Source:
 		l.shard.highWaterMarks.restore(kind.Source, l.shard.machine.Level)
+	case *statev1.Record_StrayLosses:
+		l.shard.strayLosses.add(kind.StrayLosses, l.shard.machine.Now)
 	case *statev1.Record_Report:
 		l.restoreReport(kind.Report)
 	default:

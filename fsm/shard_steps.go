@@ -94,6 +94,9 @@ func (s *Shard) checkSequence(rec *judge.InstanceRecord, c *statev1.Step) (res m
 // takeStep has a plain step judged, and adds it to the live instance of rec. If the instance also gets steps from a source, it records that
 // a program reports on the instance too, so that no re-ingest replaces the instance and loses this step.
 func (s *Shard) takeStep(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) machine.Result {
+	if s.missingSteps().mayBeOfRival(rec, c) {
+		return s.missingSteps().skipStepOfRival(rec, c, req)
+	}
 	s.dateTypedStep(key, rec, c, &req)
 	pipeline := s.pipelineFor(rec, s.judge.Spec(rec.Live.Spec), c)
 	res := pipeline.take(&req)
@@ -130,6 +133,7 @@ func (s *Shard) extendQuietUntil(rec *judge.InstanceRecord, first machine.Result
 // returns it.
 func (s *Shard) expireRulesAt(rec *judge.InstanceRecord, now int64) *judge.InstanceRecord {
 	s.judge.ExpireRules(rec, now)
+	s.missingSteps().excuseByStrayLosses(rec, judge.Arrival{})
 	s.storeRecord(rec)
 	return rec
 }
@@ -161,6 +165,10 @@ func (s *Shard) applyInit(c *statev1.InitInstance) machine.Result {
 			if res, done := s.applyLateInit(rec, c, body.Hash); done {
 				res.Value.(*StepResult).setReleased(s.releaseHeld(key, c.GetRequestId()))
 				return res
+			}
+			rival := machine.SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}
+			if err := s.missingSteps().recordClash(rec, rival, c.GetSpecs(), c.GetRefused()); err != nil {
+				return machine.Result{Err: err}
 			}
 			return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
 				"the identifier %q is in use by an instance of %s at seq %d: choose another, or delete that instance first",

@@ -205,6 +205,7 @@ func (s *Shard) forgetDeletedSpec(dropped machine.SpecKey, deletedAt int64) {
 	s.judge.Tallies.Forget(judge.TalliedSpec(dropped))
 	s.judge.Ledger.Forget(dropped.Namespace, dropped.Name, deletedAt)
 	s.judge.Impact.Counts.Forget(dropped.Namespace, dropped.Name)
+	delete(s.strayLosses, machine.SpecKey{Namespace: dropped.Namespace, Name: dropped.Name})
 }
 
 // HasOldTombstones reports whether a log entry at the time now may remove tombstones for their age. Only entries remove them, and

@@ -34,8 +34,13 @@ type stepPipeline struct {
 	version *judge.SpecVersionState
 	// cmd is the command of the step. It is nil for a step whose rank need not be looked for, such as a beginning or an implied step.
 	cmd *statev1.Step
+	// observation is that of the request, also of a beginning. It is nil for a plain step.
+	observation *statev1.Observation
 	// omits says which parts of the pipeline are skipped because the log entry has an earlier feature level.
 	omits legacySkippedFeatures
+	// seqBefore and deviationsBefore are those of the instance before the request.
+	seqBefore        uint64
+	deviationsBefore *statev1.Involvements
 }
 
 // pipelineFor returns the pipeline for one request to the live instance of rec. c is the command of the step, or nil if the step's rank
@@ -50,6 +55,10 @@ func (s *Shard) pipelineFor(rec *judge.InstanceRecord, version *judge.SpecVersio
 		version: version,
 		cmd:     c,
 		omits:   omissionsAt(s.machine.Level),
+
+		observation:      c.GetObservation(),
+		seqBefore:        rec.Live.Seq,
+		deviationsBefore: rec.Live.Deviations,
 	}
 }
 
@@ -348,6 +357,7 @@ func (p *stepPipeline) acknowledge(judged *stepInsertionResult, withdrawn []uint
 	case judged.refused != nil:
 		return machine.Result{Err: judged.refused}
 	case judged.seq != 0:
+		p.excuseByStrayLosses(judged)
 		res = p.acknowledgeStep(judged, withdrawn, req)
 	default:
 		res = p.shard.storeNoStep(p.rec.Key, p.rec, p.cmd, *req, judged.effect)

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -145,16 +146,60 @@ func TestASkippedRecordWithoutATimeMeetsOnlyTheDeadlinesAroundIt(t *testing.T) {
 	s.has("next-loan", 1, true)
 }
 
-func TestARecordWithoutAnInstanceIsNamedAndExcusesNobody(t *testing.T) {
-	s := newLending(t, "")
-	s.write("log", `{"id": "a", "did": "lend", "at": 1433116800}
-{"did": "return", "at": 1433116900}
-{"id": "a", "did": "discard", "at": 1433117000}
-{"id": "b", "did": "lend"}
-`)
-	s.says("ingest m.yaml", 1, "2 bad")
-	s.says("deviations --fail-on-deviation", 1, `the source "m" skipped records. Spex cannot tell which instances`)
-	s.says("deviations -o json", 0, `"nearby_losses"`)
+func TestABadRecordWithoutAnInstanceExcusesOneStepAtItsPlace(t *testing.T) {
+	// The books with an x in their names have a fault that the bad record cannot explain.
+	records := []string{
+		"x1 lend", "x1 lend", "a lend", "b lend", "x2 lend", "x3 lend", "bad",
+		"a discard", "b lend", "x2 discard", "x2 renew", "x3 return", "x3 lend", "x3 lend", "x4 lend", "x4 discard",
+	}
+	const timed, untimed = `id: e.id, action: e.did, time: e.at, begins: e.first`, `id: e.id, action: e.did, begins: e.first`
+	for _, tt := range []struct {
+		name, step, bad string
+		apart           int
+		excused         []string
+	}{
+		{"a cut line", timed, `{"id": "a", "did": "ret`, 60, []string{"a", "b"}},
+		{"in one second", timed, `{"id": "a", "did": "ret`, 0, []string{"a", "b"}},
+		{"without times", untimed, `{"id": "a", "did": "ret`, 0, []string{"a", "b"}},
+		{"another action", timed, `{"did": "renew", "at": 1433116800, "first": false}`, 60, nil},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			s := newLending(t, "")
+			s.maps(tt.step)
+			write := func(bad string) {
+				var log strings.Builder
+				known := map[string]bool{}
+				for i, record := range records {
+					id, action, isGood := strings.Cut(record, " ")
+					if !isGood {
+						fmt.Fprintln(&log, bad)
+						continue
+					}
+					fmt.Fprintf(&log, `{"id": %q, "did": %q, "at": %d, "first": %v, "n": %d}`+"\n", id, action, 1433116800+i*tt.apart, !known[id], i)
+					known[id] = true
+				}
+				s.write("log", log.String())
+			}
+			write(tt.bad)
+			s.says("ingest m.yaml", 1, "1 bad")
+			s.accuses([]string{"a", "b", "x1", "x2", "x3", "x4"}, tt.excused)
+
+			write(`{"id": "a", "did": "return", "at": ` + fmt.Sprint(1433116800+6*tt.apart) + `, "first": false}`)
+			s.says("ingest m.yaml --read-again", 1)
+			s.accuses([]string{"a", "b"}, []string{"a"})
+		})
+	}
+}
+
+// accuses checks that all of some books are accused, but for the innocent ones.
+func (s lending) accuses(books, innocent []string) {
+	s.Helper()
+	s.says("instance list -o json --where 'conformance == \"forbidden\"'", 0)
+	for _, id := range books {
+		if got := strings.Contains(s.sh.stdout.String(), `"`+id+`"`); got == slices.Contains(innocent, id) {
+			s.Errorf("%s: accused is %v", id, got)
+		}
+	}
 }
 
 func TestADryRunWarnsOfRulesThatNeedBegins(t *testing.T) {

@@ -53,6 +53,8 @@ type content struct {
 	loose []*statev1.Record
 	// sources has the marks of all shards. Every shard must get them, since identifiers move to other shards.
 	sources map[sourceName]*statev1.SourceRecord
+	// strayLosses has those of all shards, which mostly have the same. Every shard must get them.
+	strayLosses []*statev1.Record
 	// founding says which slots the shards of the backup have, unless their headers do.
 	founding shardparts.Founding
 	// bytes is the size of the backup without the reports of the shards, of which few are restored.
@@ -287,6 +289,10 @@ func (b *shardReader) read(rec *statev1.Record) error {
 		b.count(kind.Tally)
 	case *statev1.Record_Source:
 		b.mark(kind.Source)
+	case *statev1.Record_StrayLosses:
+		if !slices.ContainsFunc(b.strayLosses, func(other *statev1.Record) bool { return proto.Equal(other, rec) }) {
+			b.strayLosses = append(b.strayLosses, rec)
+		}
 	case *statev1.Record_Outbox:
 		b.loose = append(b.loose, rec)
 	case *statev1.Record_Report:

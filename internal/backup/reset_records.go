@@ -41,6 +41,7 @@ var logTimes = map[protoreflect.Name][]protoreflect.Name{
 	"SourceMemo":        {"time"},
 	"SpecVersionRecord": {"applied_at"},
 	"StepRecord":        {"time"},
+	"StrayLoss":         {"from", "until"},
 	"Tally":             {"first_time", "last_time"},
 	"Token":             {"created_at"},
 	"Undone":            {"since"},

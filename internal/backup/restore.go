@@ -468,7 +468,7 @@ func (r *restorer) distributeRest(ctx context.Context) error {
 		if err := l.markOldVersions(ctx); err != nil {
 			return err
 		}
-		for _, rec := range erased {
+		for _, rec := range slices.Concat(erased, r.content.strayLosses) {
 			if err := l.add(ctx, []*statev1.Record{rec}); err != nil {
 				return err
 			}

@@ -310,6 +310,12 @@ const (
 	RestoredGone = 14
 	// SelfEndingRollout: a rollout version may have finish_after, and the catalog's leader then ends the rollout.
 	SelfEndingRollout = 14
+	// LostIsUnchecked: a held step that cannot be applied counts as not checked, and is no deviation.
+	LostIsUnchecked = 14
+	// StrayLosses: a missing step whose instance is unknown excuses the faults that it could explain, in any instance.
+	StrayLosses = 14
+	// IDClashes: an instance remembers the beginnings that were refused for its identifier, and skips the steps that may be theirs.
+	IDClashes = 14
 	// ListedDrops: a deletion before a deadline, a repeated state that may be a step, and an adoption that nobody has asked for count as
 	// not checked.
 	ListedDrops = 14

@@ -118,6 +118,7 @@ type Pipeline struct {
 	// opened counts the news of gaps.
 	opened    atomic.Int64
 	skipped   skipped
+	strays    *strayLosses
 	books     books
 	rereading rereading
 	outdated  outdated
@@ -181,7 +182,7 @@ func New(o Options) (*Pipeline, error) {
 	if o.Mapping.Source.Abilities().HasSteps {
 		p.ready = &readySteps{p: p, holds: map[string]int{}}
 	}
-	p.number = rand.Uint64()
+	p.number, p.strays = rand.Uint64(), newStrayLosses(p)
 	p.books.clear(o.Mapping.IgnoredKeys())
 	p.mark = newWatermark(p)
 	p.specs = specs{cluster: o.Cluster, mapping: o.Mapping, log: o.Log, declare: p.declare, known: map[string]*typesv1.Specification{}, said: map[string]bool{}}
@@ -376,6 +377,13 @@ func (p *Pipeline) take(ctx context.Context, r *source.Record, stepsOf func(*map
 		return err
 	}
 	p.specs.refresh(ctx)
+	if err := p.mapRecord(r, stepsOf); err != nil {
+		return err
+	}
+	return p.strays.dateUntimed(ctx)
+}
+
+func (p *Pipeline) mapRecord(r *source.Record, stepsOf func(*mapping.Mapper) ([]*spexv1.TransitionRequest, error)) error {
 	p.mapMu.Lock()
 	defer p.mapMu.Unlock()
 	p.mapper.Outcome = mapping.Outcome{}
@@ -397,7 +405,11 @@ func (p *Pipeline) take(ctx context.Context, r *source.Record, stepsOf func(*map
 			return err
 		}
 		p.Export.note(counted.instance, Unchecked{Place: r.Place, Spec: counted.spec, What: "bad record", Why: err.Error(), ListedAs: bad.reason()})
+		if len(steps) == 0 && p.mapper.Outcome.MayBeOfAny() {
+			p.strays.skip(r, p.mapper.Outcome.Nameless)
+		}
 	}
+	p.strays.saw(r, steps)
 	return p.pass(steps, r, p.mapper.Outcome.HasList)
 }
 

@@ -227,6 +227,9 @@ func (r *readySteps) markMissing(ctx context.Context, steps []*spexv1.Transition
 	var names []*spexv1.MissingStep
 	for _, step := range steps {
 		name := protocol.NameLostStep(step)
+		if step.Id == "" {
+			name.Specs, name.Count = r.p.Mapping.Specs(), 1
+		}
 		if step.Begins {
 			name.Action = client.Begin
 			r.countHolds(step.Id, maxHolds) // a hold would end before the repair, so the later steps are kept aside too

@@ -102,6 +102,9 @@ func (p *Pipeline) attempt(ctx context.Context, batch []item) (open []item, wait
 			return batch, err
 		}
 	}
+	if err := p.strays.tell(ctx); err != nil {
+		return batch, err
+	}
 	if p.ready != nil {
 		batch = p.ready.inTurn(batch)
 	}

@@ -190,6 +190,7 @@ func (p sink) Report(s source.Status) {
 	}
 	if s.Gaps > p.counts.Source.Gaps {
 		p.gapReason = s.GapReason
+		p.strays.gap()
 		p.opened.Add(1)
 	}
 	p.counts.Source, p.reported = s, true

@@ -223,7 +223,7 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 	}
 	brief, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
-	resp, err := w.SetWatermark(brief, req)
+	resp, err := w.afterStrayLosses(brief, req)
 	failure, _ := errors.AsType[*client.Error](err)
 	outage := err != nil && (brief.Err() != nil || failure != nil && failure.Temporary())
 	if !outage {
@@ -246,6 +246,14 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 	}
 	w.failing.Store(err != nil)
 	return resp
+}
+
+// afterStrayLosses sends a watermark once Spex has the losses that its counts include, since the source may then confirm their records.
+func (w *watermark) afterStrayLosses(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
+	if err := w.strays.tellAll(ctx); err != nil {
+		return nil, err
+	}
+	return w.SetWatermark(ctx, req)
 }
 
 // end removes the watermark if the whole input is stored, or if the source could not be opened at the first start. Otherwise it says that

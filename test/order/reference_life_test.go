@@ -38,6 +38,8 @@ type setting struct {
 	// opening replaces the ordinary beginning, and once is played once, before all other scenes. Either may be nil.
 	opening func(*life)
 	once    *scene
+	// rival lets an instance of another specification have the same id.
+	rival bool
 	// holes is how many steps go missing at least.
 	holes int
 	// tangled is set if a scene has many races, which share their steps.
@@ -121,6 +123,9 @@ func drawLife(d dice, s setting, specification reference.Specification) *life {
 	l.pause(pick(d, time.Minute, time.Minute, longSilence), reference.Look)
 	if s.untimed > 0 {
 		l.leaveOutTimes()
+	}
+	if s.rival {
+		l.shareID()
 	}
 	if s.flawed {
 		l.spoilField()

@@ -3,8 +3,11 @@ package order
 import (
 	"time"
 
+	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/testkit/reference"
 	"github.com/spexio/spex/internal/verdict/missingstep"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // This file has the holes besides a dropped step.
@@ -55,6 +58,75 @@ var lostCause = scene{"a cause that never comes", func(l *life) bool {
 	l.pause(2*causeTimeout, reference.Look)
 	return true
 }}
+
+// ofAnyInstance is the loss of a hole whose instance Spex is not told.
+const ofAnyInstance = "of any instance"
+
+// cut makes a hole of one step with any action, at a place that its source proves. Spex may hear of it before or after the next steps.
+func cut(l *life, st *reference.Step) {
+	st.Hole, st.AnyAction, st.Process, st.Version = true, true, "", 0
+	st.Arrived = st.Time + pick(l.dice, 0, l.dice.upTo(20*time.Second))
+	l.losses[st.Number] = ofAnyInstance
+}
+
+var cutLine = holeScene("a cut line", anyStep, cut)
+
+// cutLineOfAnother loses no step of the instance, but nobody can know that.
+var cutLineOfAnother = scene{"a cut line of another instance", func(l *life) bool {
+	l.pause(time.Second, reference.Look)
+	cut(l, &l.Steps[len(l.Steps)-1])
+	return true
+}}
+
+var gapInTopic = scene{"a gap in a topic", func(l *life) bool {
+	l.loseSteps(l.dice.IntN(5))
+	l.losses[len(l.Steps)] = ofAnyInstance
+	l.pause(time.Second, reference.Look)
+	return true
+}}
+
+// loseOfAnyInstance tells all shards of a hole without its instance. A gap ends with st, and has the unseen steps before it.
+func (h *hearing) loseOfAnyInstance(st reference.Step) {
+	at := h.start.Add(st.Time).UnixNano()
+	loss := &statev1.StrayLoss{Id: uint64(st.Number), Reason: missingstep.Skipped, From: at, Until: at, Steps: 1}
+	for first := st; first.AnyNumber; first = h.step(first.Number - 1) {
+		loss.Reason, loss.Steps, loss.From = missingstep.Gap, 0, h.start.Add(first.Time).UnixNano()
+	}
+	losses := &statev1.StrayLosses{Namespace: namespace, Spec: h.specification.Name, List: []*statev1.StrayLoss{loss}}
+	m := h.machines
+	for _, g := range m.groups {
+		m.value(m.propose(g, &statev1.Command{Kind: &statev1.Command_RecordStrayLosses{RecordStrayLosses: losses}})[0])
+		for _, cmd := range g.leader.ExcusesFor(losses) {
+			m.value(m.propose(g, cmd)[0])
+		}
+	}
+}
+
+// shareID lets another specification, which has one of the actions, begin an instance with the same id. Each step with that action may
+// then be of either instance, so it is a hole.
+func (l *life) shareID() {
+	action := l.Steps[1+l.dice.IntN(len(l.Steps)-1)].Action
+	for i := range l.Steps {
+		if st := &l.Steps[i]; st.Action == action && st.Process != "" && st.Number > 1 {
+			st.Hole = true
+			l.losses[st.Number] = missingstep.IDClash
+		}
+	}
+}
+
+// deliverBesideRival sends a step as it is, after the beginning of an instance with the same id whose specification has its action.
+func (h *hearing) deliverBesideRival(st reference.Step) {
+	const name = "rival"
+	m, g := h.machines, h.machines.groupOf(lifeID)
+	if m.newest[name].Version == 0 {
+		m.apply(&typesv1.Specification{Name: name, InitialState: "a", Transitions: []*typesv1.Transition{{From: "a", Action: st.Action, To: "a"}}})
+	}
+	beginning := &statev1.InitInstance{Key: &statev1.Key{Namespace: namespace, Id: lifeID}, Spec: name, SpecVersion: m.install(g, name).Version}
+	if m.propose(g, &statev1.Command{Kind: &statev1.Command_InitInstance{InitInstance: beginning}})[0].Err == nil {
+		m.Fatal("two instances have one id")
+	}
+	h.propose(api.StepCommand(h.request(st), nil))
+}
 
 // adopt begins a life whose first steps nobody has seen. They end in the state after open.
 func adopt(l *life) {

@@ -88,6 +88,7 @@ func (c *comparison) checkEntries() {
 	for _, b := range c.got.listed {
 		switch kind := b.GetKind(); {
 		case b.GetPossible() != nil, kind == "rule_unchecked":
+		case b.GetReason() == "instance_identifier_already_in_use" && c.rival: // once for each of the two specifications
 		case kind == "rule_never_ran": // this is about the specification, and a short life leaves out some actions
 		case !hasCause[kind]:
 			c.fail("%s is listed without a cause, or twice", kind)

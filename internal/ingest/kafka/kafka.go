@@ -200,7 +200,7 @@ func (h *health) gaps() int {
 
 // gap logs and counts a loss of records.
 func (h *health) gap(cause string, attributes ...any) {
-	h.log.Error("gap: "+cause+"; an instance that missed a step may deviate at its next one", attributes...)
+	h.log.Error("gap: "+cause+"; the faults that the lost records could explain are only possible deviations", attributes...)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.status.Gaps, h.status.GapReason = h.status.Gaps+1, cause

@@ -41,6 +41,7 @@ func (p *Mapper) marks() (marks []*spexv1.TransitionRequest) {
 
 // noteLost finds the marks for the present record. failed reports whether an element of steps has lost its steps by an error.
 func (p *Mapper) noteLost(r *source.Record, find Lookup, failed func(*Step) bool) {
+	p.Outcome.isReadable = true
 	if r.Kind == source.Snapshot { // an existing row is no step
 		return
 	}
@@ -135,6 +136,9 @@ func (p *Mapper) markOf(s *Step, r *source.Record, unknown *vocabulary) *spexv1.
 			return l.mark.Id == mark.Id && l.mark.Action == d.Action && l.mark.ToState == d.State
 		}
 		isStep = d.Action+d.State != "" && !slices.ContainsFunc(p.lost, same)
+	}
+	if mark.Id == "" && isStep {
+		p.Outcome.Nameless = append(p.Outcome.Nameless, mark)
 	}
 	if mark.Id == "" || !isStep {
 		return nil

@@ -3,6 +3,8 @@ package mapping
 import (
 	"hash/fnv"
 	"strings"
+
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // An Outcome is what the steps and the error of a record do not tell about it. If a record has no step, no error and the zero
@@ -18,7 +20,14 @@ type Outcome struct {
 	HasList bool
 	// Doubt is set if something that the record says is not checked, whether it has steps or not.
 	Doubt *Doubt
+	// Nameless has what is readable of the steps that a bad record has lost, and whose instances are unknown.
+	Nameless []*spexv1.TransitionRequest
+	// isReadable is set if the mapping could look for the steps that a bad record has lost.
+	isReadable bool
 }
+
+// MayBeOfAny reports whether a bad record may have had a step of any instance.
+func (o Outcome) MayBeOfAny() bool { return !o.isReadable || len(o.Nameless) > 0 }
 
 // A Doubt is something that a record says, and that the mapping has no meaning for.
 type Doubt struct {

@@ -37,7 +37,7 @@ type row struct {
 	beginning string
 	// order places the step among those of the table. It is zero if the step has a time or a version of its own.
 	order time.Time
-	// malformed says why the row is no step. Step then has what a mark needs, or is nil if the row names no instance.
+	// malformed says why the row is no step. Step then has what a mark needs, or is nil if the row is for another namespace.
 	malformed error
 	source.Ready
 	// round is nil in a dry run. stays is set if the row was not sent, or has to be sent again.
@@ -56,8 +56,11 @@ func (w *row) decode(text, namespace string) {
 	}
 	w.Ready = source.Ready{Step: salvage(text), Refusal: w.malformed.Error()}
 	foreign := cmp.Or(w.Step.Namespace, namespace) != namespace
+	if spec.CheckIdentifier("id", w.Step.Id) != nil {
+		w.Step.Id = ""
+	}
 	switch {
-	case foreign || spec.CheckIdentifier("id", w.Step.Id) != nil:
+	case foreign:
 		w.Step = nil
 	case w.created.IsZero():
 		w.Step.EventTime = cmp.Or(w.Step.EventTime, requestjson.UnknownTime())

@@ -18,7 +18,6 @@ func (r *Refusals) StoreDropped(ctx context.Context, dropped *spexv1.DroppedStep
 	for _, c := range counts {
 		c.Outcome = int32(ledger.Dropped)
 		c.Run = &statev1.RunCount{Run: dropped.GetRun(), Count: dropped.GetCount()}
-		c.Marked = uint64(len(dropped.GetSteps()))
 	}
 	return r.store(ctx, counts)
 }

@@ -3,10 +3,8 @@ package accounts
 import (
 	"cmp"
 	"context"
-	"math"
 	"strings"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -84,9 +82,7 @@ func markOf(namespace, id string, step *statev1.Step, at *timestamppb.Timestamp,
 	if spec.CheckRequestID("request_id", step.RequestId) != nil {
 		step.RequestId = ""
 	}
-	if at.IsValid() && at.Seconds > 0 && at.AsTime().Before(time.Unix(0, math.MaxInt64)) {
-		step.EventTime = at.AsTime().UnixNano()
-	}
+	step.EventTime = nanosOf(at)
 	hasTime := at.GetSeconds() != 0 || at.GetNanos() != 0
 	step.Key = &statev1.Key{Namespace: strings.Clone(namespace), Id: strings.Clone(id)}
 	step.Action, step.RequestId = strings.Clone(step.Action), strings.Clone(step.RequestId)

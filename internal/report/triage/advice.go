@@ -92,6 +92,7 @@ const (
 	malformedSteps = "malformed"
 	outboxRows     = "outbox"
 	prunedTotals   = "pruned"
+	idInUse        = "instance_identifier_already_in_use"
 )
 
 // guides has a guide for each kind of blind spot, and for each reason of a possible deviation. Of the guide for its reason, a possible
@@ -234,6 +235,11 @@ var guides = map[string]guide{
 		title: "steps from {reporter} were refused: {error}", clause: "{amount} refused",
 		advice: "Correct the error that Spex returned for each step, and send the step again.", more: sendAsItWas,
 	},
+	Refused + " " + idInUse: {
+		marks: eventMarks, title: "steps from {reporter} have an id that two specifications use", unit: "step",
+		advice: "Give the instances of each specification ids of their own, for example by a prefix, and then mark this fixed.",
+		more:   "The second instance could not begin. Spex does not check the steps that may be of either.",
+	},
 	Refused + " " + malformedSteps: {
 		marks: eventMarks, title: "steps from {reporter} were refused: {error}", unit: "step",
 		advice: "Correct the error that Spex returned for each step, send the step again, and then mark this fixed.",
@@ -252,7 +258,8 @@ var guides = map[string]guide{
 	BeginningLost: {
 		task: taskSend, group: groupReporter, marks: eventMarks, unit: "step",
 		title: "the first steps of instances are missing", clause: "{amount} without a beginning",
-		advice: "Report these instances again from their beginnings, with the original times.",
+		advice: "Begin each new instance, and let your client adopt those that were under way before Spex.",
+		more:   "To have these steps checked, send them again after their beginnings or adoptions, with the original times.",
 	},
 	LostCommit: {
 		task: taskSend, group: groupSource, marks: repairMarks, unit: "instance",

@@ -100,10 +100,8 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 		list, resp.ListTruncated = list[:limit], true
 	}
 	slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int { return compareDeviations(req.GetOrder(), a, b) })
-	losses := f.unattributedLosses()
 	for _, d := range list {
 		describe(d)
-		d.NearbyLosses = nearbyLosses(d, losses)
 		d.RuleTitle = f.Specs[d.Spec].RuleTitle(d.Rule, d.SpecVersion)
 		f.adviseRollout(d)
 		f.hideRowSteps(d)

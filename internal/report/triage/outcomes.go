@@ -51,7 +51,6 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 	default:
 		b.Kind = Unaccounted
 	}
-	b.UnmarkedCourse = unattributedHistogram(e, outcome)
 	last := e.Last
 	if outcome.IsRefusal() && e.Withdrawn > 0 && len(e.Runs) == 0 { // the last step may have been judged since
 		last = lastOpenRefusal(e)
@@ -111,11 +110,11 @@ var droppedTexts = map[string]string{
 	TooLate:       "Spex has not checked %s that arrived too late to be put in order: send steps sooner, and give each an event time.",
 	Merged:        "Spex has taken %s of a service and a log for one step each. If the action did happen twice, that is not checked.",
 	DataDiffers:   "A service and a source have reported %s with different data. Spex has checked the values of only one of them.",
-	Dropped:       "Clients have dropped %s, for example because a queue was full. If a client has not named their instances, these may seem to deviate.",
+	Dropped:       "Clients have dropped %s, for example because a queue was full.",
 	MaybeErased:   "Ingest has dropped %s that may be of erased instances.",
 	MaybeRepeated: "Ingest has dropped %s whose rows may have counted before: set REPLICA IDENTITY FULL on their table.",
 	NeverBegun:    "Spex has skipped %s of unknown instances, since nothing tells the state to adopt them in.",
-	BeginningLost: "Spex has not checked %s of unknown instances, whose beginnings were refused or dropped, or may have been lost in a restore.",
+	BeginningLost: "Spex has not checked %s of instances whose beginnings it lacks, as with orders that are older than Spex.",
 	CauseLost:     "Spex has waited in vain for %s that other steps named as causes.",
 	DeletedEarly:  "Spex has not checked %s that a deadline or timeout awaited when the instance was removed.",
 	SameState:     "Spex has not checked %s that named only the state which the instance already had.",
@@ -180,7 +179,6 @@ func (f ListInput) outcomeSums() []*spexv1.BlindSpot {
 		}
 		sum.Total, sum.Count, sum.Instances = sum.Total+part.Total, sum.Count+part.Count, sum.Instances+part.Instances
 		sum.Occurrences = newestCases(sum.Occurrences, part.Occurrences)
-		sum.UnmarkedCourse = ledger.CourseOf(sum.UnmarkedCourse).Plus(ledger.CourseOf(part.UnmarkedCourse)).Flat()
 		if nanos(part.Example.GetTime()) > nanos(sum.Example.GetTime()) {
 			sum.Example, sum.Text = part.Example, part.Text
 			sum.Possible, sum.SpecVersion = part.Possible, part.SpecVersion
@@ -213,7 +211,7 @@ func newestCases(a, b []*spexv1.Occurrence) []*spexv1.Occurrence {
 func (f ListInput) uncheckedOutcomes(req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
 	for _, b := range f.outcomeSums() {
 		young := min(b.Instances, b.Count)
-		b.Instances, b.UnmarkedCourse = 0, nil
+		b.Instances = 0
 		switch through := req.GetSettling().GetAwaitThrough(); {
 		case req.GetSettling() == nil || young == 0:
 		case b.Possible != nil && !settle.AwaitsNone(req.GetSettling()): // a gate counts a possible deviation at once

@@ -86,17 +86,6 @@ func (c Course) End(last int64) int64 {
 	return min(last, (c.now.minute+periodMinutes(c.now.minute, minuteOf(last)))*int64(time.Minute)-1)
 }
 
-// LastWithin returns the start of the newest period with a count that overlaps the span between from and until, or 0. All times are in Unix
-// nanoseconds.
-func (c Course) LastWithin(from, until int64) int64 {
-	for _, p := range slices.Backward(c.periods()) {
-		if p.minute <= minuteOf(until) && p.minute+periodMinutes(p.minute, c.now.minute) > minuteOf(from) {
-			return p.minute * int64(time.Minute)
-		}
-	}
-	return 0
-}
-
 // Spread returns the counts for n consecutive intervals of the length each, from start on, or nil if all are 0. A period of the histogram
 // that spans several intervals counts for the first of them.
 func (c Course) Spread(start time.Time, each time.Duration, n int) (counts []int64) {

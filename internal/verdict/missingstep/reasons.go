@@ -11,6 +11,8 @@ const (
 	Lost     = "lost"
 	Cause    = "cause"
 	Restore  = "restore"
+	// IDClash is for a step that may belong to another instance with the same identifier, and for the refused beginning of that one.
+	IDClash = "id_clash"
 	// LostCommit is also the reason for undone steps, which the history has and their database has lost.
 	LostCommit = "lost_commit"
 )
@@ -46,6 +48,10 @@ var reasonTexts = map[string]struct{ why, cure string }{
 	Cause:      {"was named as a cause, and has not arrived", "send the missing step under the request id that was named"},
 	Restore:    {"may have been lost in a restore", "compare the history with your own records"},
 	LostCommit: {"was lost by its database, in a failover or a restore", "compare the instance with your database: see 'spex outbox lost'"},
+	IDClash: {
+		"may belong to an instance of another specification, which could not begin with the same id",
+		"give the instances of each specification ids of their own, for example by a prefix",
+	},
 	Adoption: {
 		"may have happened before the instance was adopted",
 		"begin new instances instead of adopting them: in a mapping, set 'begins'. For an older instance, see docs/verdicts.md#adopted-instances",

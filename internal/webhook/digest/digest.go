@@ -25,7 +25,7 @@ const (
 	NewStep = "new"
 	// Timeout is a state in which an instance stays for too long.
 	Timeout = "timeout"
-	// Lost is a held step that could not be applied.
+	// Lost is a held step that could not be applied, in a topic that an earlier release has stored. Such steps are NotChecked.
 	Lost = "lost"
 	// RuleBroken is a rule that steps break.
 	RuleBroken = "rule_broken"
@@ -48,7 +48,7 @@ func Kinds() []string {
 // Reports are the kinds of reports that a Digest counts.
 var Reports = []typesv1.ReportKind{
 	typesv1.ReportKind_REPORT_KIND_DEVIATION, typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION,
-	typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, typesv1.ReportKind_REPORT_KIND_TIMEOUT, typesv1.ReportKind_REPORT_KIND_LOST_STEP,
+	typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, typesv1.ReportKind_REPORT_KIND_TIMEOUT,
 	typesv1.ReportKind_REPORT_KIND_RULE_BROKEN, typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE, typesv1.ReportKind_REPORT_KIND_RULE_UNCHECKED,
 	typesv1.ReportKind_REPORT_KIND_WITHDRAWN,
 }
@@ -196,7 +196,7 @@ func (d *Digest) take(r *spexv1.Report, fixed int64, now time.Time) bool {
 		seen.DeviationId = r.GetDeviationId()
 	}
 	noteFixed(t, fixed)
-	// Only steps that deviate have several reports. Lost steps have no seq of their own.
+	// Only steps that deviate have several reports.
 	if kind == Deviation && d.recent.has(step{t, r.GetNamespace(), r.GetInstance(), r.GetIncarnation(), r.GetSeq()}) {
 		return true
 	}
@@ -240,12 +240,6 @@ func kindOf(r *spexv1.Report) string {
 		return findingKinds[r.GetFinding().GetKind()]
 	case r.GetKind() == typesv1.ReportKind_REPORT_KIND_TIMEOUT:
 		return Timeout
-	case r.GetKind() == typesv1.ReportKind_REPORT_KIND_LOST_STEP:
-		// A report that was stored at an early feature level has no reason.
-		if r.GetLossReason() == typesv1.LossReason_LOSS_REASON_UNSPECIFIED {
-			return ""
-		}
-		return Lost
 	case !slices.Contains(Reports, r.GetKind()), r.GetAlsoDeviation(), r.GetConformance() == conformance.OK:
 		return ""
 	case r.GetConformance() == conformance.New:

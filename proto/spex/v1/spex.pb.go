@@ -7512,8 +7512,6 @@ type BlindSpot struct {
 	Instances uint64 `protobuf:"varint,60,opt,name=instances,proto3" json:"instances,omitempty"`
 	// Set if the line is one possible deviation. Its kind is then "order_unknown" or "lacks_step", and it counts instances.
 	Possible *v1.PossibleDeviation `protobuf:"bytes,1300,opt,name=possible,proto3" json:"possible,omitempty"`
-	// Between nodes only: when steps of unknown instances were lost, as pairs of a minute since 1970 and a count.
-	UnmarkedCourse []int64 `protobuf:"varint,1310,rep,packed,name=unmarked_course,json=unmarkedCourse,proto3" json:"unmarked_course,omitempty"`
 	// The fields from here on make a row of a list. title says in a few words what was not checked, without a count.
 	Title string `protobuf:"bytes,1400,opt,name=title,proto3" json:"title,omitempty"`
 	// Which of five things there is to do: "wait", "send", "report", "specification" or "accept". advice says how, in one sentence.
@@ -7724,13 +7722,6 @@ func (x *BlindSpot) GetInstances() uint64 {
 func (x *BlindSpot) GetPossible() *v1.PossibleDeviation {
 	if x != nil {
 		return x.Possible
-	}
-	return nil
-}
-
-func (x *BlindSpot) GetUnmarkedCourse() []int64 {
-	if x != nil {
-		return x.UnmarkedCourse
 	}
 	return nil
 }
@@ -8108,9 +8099,7 @@ type DeviationInfo struct {
 	// If it is open or back although the newest version allows it: how many instances are still at risk, and what to do. For people.
 	Advice string `protobuf:"bytes,1104,opt,name=advice,proto3" json:"advice,omitempty"`
 	// The first sentence of the description of its rule, if there is one. Show it to people in place of title.
-	RuleTitle string `protobuf:"bytes,1105,opt,name=rule_title,json=ruleTitle,proto3" json:"rule_title,omitempty"`
-	// Up to three losses from the time of the deviation, the newest first. They change neither its state nor a gate.
-	NearbyLosses  []*NearbyLoss `protobuf:"bytes,1310,rep,name=nearby_losses,json=nearbyLosses,proto3" json:"nearby_losses,omitempty"`
+	RuleTitle     string `protobuf:"bytes,1105,opt,name=rule_title,json=ruleTitle,proto3" json:"rule_title,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8467,68 +8456,6 @@ func (x *DeviationInfo) GetRuleTitle() string {
 	return ""
 }
 
-func (x *DeviationInfo) GetNearbyLosses() []*NearbyLoss {
-	if x != nil {
-		return x.NearbyLosses
-	}
-	return nil
-}
-
-// NearbyLoss is a loss of steps whose instances are unknown, so that it could mark none.
-type NearbyLoss struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id of its blind spot.
-	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// What was lost and when, in a sentence for people.
-	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *NearbyLoss) Reset() {
-	*x = NearbyLoss{}
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *NearbyLoss) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*NearbyLoss) ProtoMessage() {}
-
-func (x *NearbyLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use NearbyLoss.ProtoReflect.Descriptor instead.
-func (*NearbyLoss) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
-}
-
-func (x *NearbyLoss) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *NearbyLoss) GetText() string {
-	if x != nil {
-		return x.Text
-	}
-	return ""
-}
-
 // Rejection is the record of a review that found a deviation wrong.
 type Rejection struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -8543,7 +8470,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8555,7 +8482,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8568,7 +8495,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Rejection) GetOwner() string {
@@ -8624,7 +8551,7 @@ type AcceptDeviationsRequest struct {
 
 func (x *AcceptDeviationsRequest) Reset() {
 	*x = AcceptDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8636,7 +8563,7 @@ func (x *AcceptDeviationsRequest) String() string {
 func (*AcceptDeviationsRequest) ProtoMessage() {}
 
 func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8649,7 +8576,7 @@ func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *AcceptDeviationsRequest) GetNamespace() string {
@@ -8729,7 +8656,7 @@ type ModelGrade struct {
 
 func (x *ModelGrade) Reset() {
 	*x = ModelGrade{}
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8741,7 +8668,7 @@ func (x *ModelGrade) String() string {
 func (*ModelGrade) ProtoMessage() {}
 
 func (x *ModelGrade) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8754,7 +8681,7 @@ func (x *ModelGrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelGrade.ProtoReflect.Descriptor instead.
 func (*ModelGrade) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ModelGrade) GetEquivalent() bool {
@@ -8805,7 +8732,7 @@ type AcceptDeviationsResponse struct {
 
 func (x *AcceptDeviationsResponse) Reset() {
 	*x = AcceptDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8817,7 +8744,7 @@ func (x *AcceptDeviationsResponse) String() string {
 func (*AcceptDeviationsResponse) ProtoMessage() {}
 
 func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8830,7 +8757,7 @@ func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *AcceptDeviationsResponse) GetModel() *ModelInfo {
@@ -8914,7 +8841,7 @@ type RejectDeviationsRequest struct {
 
 func (x *RejectDeviationsRequest) Reset() {
 	*x = RejectDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8926,7 +8853,7 @@ func (x *RejectDeviationsRequest) String() string {
 func (*RejectDeviationsRequest) ProtoMessage() {}
 
 func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8939,7 +8866,7 @@ func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RejectDeviationsRequest) GetNamespace() string {
@@ -8996,7 +8923,7 @@ type RejectDeviationsResponse struct {
 
 func (x *RejectDeviationsResponse) Reset() {
 	*x = RejectDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9008,7 +8935,7 @@ func (x *RejectDeviationsResponse) String() string {
 func (*RejectDeviationsResponse) ProtoMessage() {}
 
 func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9021,7 +8948,7 @@ func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RejectDeviationsResponse) GetModel() *ModelInfo {
@@ -9063,7 +8990,7 @@ type ListModelHistoryRequest struct {
 
 func (x *ListModelHistoryRequest) Reset() {
 	*x = ListModelHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9075,7 +9002,7 @@ func (x *ListModelHistoryRequest) String() string {
 func (*ListModelHistoryRequest) ProtoMessage() {}
 
 func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9088,7 +9015,7 @@ func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ListModelHistoryRequest) GetNamespace() string {
@@ -9160,7 +9087,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9172,7 +9099,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9185,7 +9112,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -9287,7 +9214,7 @@ type ListModelHistoryResponse struct {
 
 func (x *ListModelHistoryResponse) Reset() {
 	*x = ListModelHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9299,7 +9226,7 @@ func (x *ListModelHistoryResponse) String() string {
 func (*ListModelHistoryResponse) ProtoMessage() {}
 
 func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9312,7 +9239,7 @@ func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ListModelHistoryResponse) GetModel() *ModelInfo {
@@ -9355,7 +9282,7 @@ type AcceptancePage struct {
 
 func (x *AcceptancePage) Reset() {
 	*x = AcceptancePage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9367,7 +9294,7 @@ func (x *AcceptancePage) String() string {
 func (*AcceptancePage) ProtoMessage() {}
 
 func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9380,7 +9307,7 @@ func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptancePage.ProtoReflect.Descriptor instead.
 func (*AcceptancePage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *AcceptancePage) GetAccepted() []*AcceptedTransition {
@@ -9413,7 +9340,7 @@ type AcceptedTransition struct {
 
 func (x *AcceptedTransition) Reset() {
 	*x = AcceptedTransition{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9425,7 +9352,7 @@ func (x *AcceptedTransition) String() string {
 func (*AcceptedTransition) ProtoMessage() {}
 
 func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9438,7 +9365,7 @@ func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptedTransition.ProtoReflect.Descriptor instead.
 func (*AcceptedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *AcceptedTransition) GetTransition() *v1.Transition {
@@ -9494,7 +9421,7 @@ type GetGraphRequest struct {
 
 func (x *GetGraphRequest) Reset() {
 	*x = GetGraphRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9506,7 +9433,7 @@ func (x *GetGraphRequest) String() string {
 func (*GetGraphRequest) ProtoMessage() {}
 
 func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9519,7 +9446,7 @@ func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphRequest.ProtoReflect.Descriptor instead.
 func (*GetGraphRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GetGraphRequest) GetNamespace() string {
@@ -9583,7 +9510,7 @@ type GraphState struct {
 
 func (x *GraphState) Reset() {
 	*x = GraphState{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9595,7 +9522,7 @@ func (x *GraphState) String() string {
 func (*GraphState) ProtoMessage() {}
 
 func (x *GraphState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9608,7 +9535,7 @@ func (x *GraphState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphState.ProtoReflect.Descriptor instead.
 func (*GraphState) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *GraphState) GetName() string {
@@ -9682,7 +9609,7 @@ type GraphLine struct {
 
 func (x *GraphLine) Reset() {
 	*x = GraphLine{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9694,7 +9621,7 @@ func (x *GraphLine) String() string {
 func (*GraphLine) ProtoMessage() {}
 
 func (x *GraphLine) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9707,7 +9634,7 @@ func (x *GraphLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphLine.ProtoReflect.Descriptor instead.
 func (*GraphLine) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *GraphLine) GetFrom() uint32 {
@@ -9778,7 +9705,7 @@ type GraphAction struct {
 
 func (x *GraphAction) Reset() {
 	*x = GraphAction{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9790,7 +9717,7 @@ func (x *GraphAction) String() string {
 func (*GraphAction) ProtoMessage() {}
 
 func (x *GraphAction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9803,7 +9730,7 @@ func (x *GraphAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphAction.ProtoReflect.Descriptor instead.
 func (*GraphAction) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *GraphAction) GetAction() string {
@@ -9846,7 +9773,7 @@ type GetGraphResponse struct {
 
 func (x *GetGraphResponse) Reset() {
 	*x = GetGraphResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9858,7 +9785,7 @@ func (x *GetGraphResponse) String() string {
 func (*GetGraphResponse) ProtoMessage() {}
 
 func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9871,7 +9798,7 @@ func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetGraphResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *GetGraphResponse) GetSpecVersion() uint64 {
@@ -9972,7 +9899,7 @@ type ListDeviationsResponse struct {
 
 func (x *ListDeviationsResponse) Reset() {
 	*x = ListDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9984,7 +9911,7 @@ func (x *ListDeviationsResponse) String() string {
 func (*ListDeviationsResponse) ProtoMessage() {}
 
 func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9997,7 +9924,7 @@ func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ListDeviationsResponse) GetDeviations() []*DeviationInfo {
@@ -10118,7 +10045,7 @@ type DeviationFacets struct {
 
 func (x *DeviationFacets) Reset() {
 	*x = DeviationFacets{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10130,7 +10057,7 @@ func (x *DeviationFacets) String() string {
 func (*DeviationFacets) ProtoMessage() {}
 
 func (x *DeviationFacets) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10143,7 +10070,7 @@ func (x *DeviationFacets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationFacets.ProtoReflect.Descriptor instead.
 func (*DeviationFacets) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *DeviationFacets) GetStates() map[string]uint32 {
@@ -10178,7 +10105,7 @@ type RuleInfo struct {
 
 func (x *RuleInfo) Reset() {
 	*x = RuleInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10190,7 +10117,7 @@ func (x *RuleInfo) String() string {
 func (*RuleInfo) ProtoMessage() {}
 
 func (x *RuleInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10203,7 +10130,7 @@ func (x *RuleInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleInfo.ProtoReflect.Descriptor instead.
 func (*RuleInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RuleInfo) GetSpec() string {
@@ -10260,7 +10187,7 @@ type RuleOccurrence struct {
 
 func (x *RuleOccurrence) Reset() {
 	*x = RuleOccurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10272,7 +10199,7 @@ func (x *RuleOccurrence) String() string {
 func (*RuleOccurrence) ProtoMessage() {}
 
 func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10285,7 +10212,7 @@ func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleOccurrence.ProtoReflect.Descriptor instead.
 func (*RuleOccurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RuleOccurrence) GetInstance() string {
@@ -10325,7 +10252,7 @@ type DeviationOverflow struct {
 
 func (x *DeviationOverflow) Reset() {
 	*x = DeviationOverflow{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10337,7 +10264,7 @@ func (x *DeviationOverflow) String() string {
 func (*DeviationOverflow) ProtoMessage() {}
 
 func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10350,7 +10277,7 @@ func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
 func (*DeviationOverflow) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *DeviationOverflow) GetSpec() string {
@@ -10405,7 +10332,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10417,7 +10344,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10430,7 +10357,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -10480,7 +10407,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10492,7 +10419,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10505,7 +10432,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -10674,7 +10601,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10686,7 +10613,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10699,7 +10626,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -10808,7 +10735,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10820,7 +10747,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10833,7 +10760,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -10935,7 +10862,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10947,7 +10874,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10960,7 +10887,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -11078,7 +11005,7 @@ type ZoneRisk struct {
 
 func (x *ZoneRisk) Reset() {
 	*x = ZoneRisk{}
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11090,7 +11017,7 @@ func (x *ZoneRisk) String() string {
 func (*ZoneRisk) ProtoMessage() {}
 
 func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11103,7 +11030,7 @@ func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneRisk.ProtoReflect.Descriptor instead.
 func (*ZoneRisk) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ZoneRisk) GetZone() string {
@@ -11151,7 +11078,7 @@ type ShardAdvice struct {
 
 func (x *ShardAdvice) Reset() {
 	*x = ShardAdvice{}
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11163,7 +11090,7 @@ func (x *ShardAdvice) String() string {
 func (*ShardAdvice) ProtoMessage() {}
 
 func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11176,7 +11103,7 @@ func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardAdvice.ProtoReflect.Descriptor instead.
 func (*ShardAdvice) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ShardAdvice) GetShards() uint32 {
@@ -11215,7 +11142,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11227,7 +11154,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11240,7 +11167,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 type GetVersionResponse struct {
@@ -11265,7 +11192,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11277,7 +11204,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11290,7 +11217,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -11382,7 +11309,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11394,7 +11321,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11407,7 +11334,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -11467,7 +11394,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11479,7 +11406,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11492,7 +11419,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
 }
 
 type GetSettingsResponse struct {
@@ -11506,7 +11433,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11518,7 +11445,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11531,7 +11458,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -11565,7 +11492,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11577,7 +11504,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11590,7 +11517,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -11655,7 +11582,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11667,7 +11594,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11680,7 +11607,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -11724,7 +11651,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11736,7 +11663,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11749,7 +11676,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -11815,7 +11742,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11827,7 +11754,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11840,7 +11767,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -11879,7 +11806,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11891,7 +11818,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11904,7 +11831,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
 }
 
 type GetPlanResponse struct {
@@ -11931,7 +11858,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11943,7 +11870,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11956,7 +11883,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -12026,7 +11953,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12038,7 +11965,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12051,7 +11978,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -12081,7 +12008,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12093,7 +12020,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12106,7 +12033,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -12150,7 +12077,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[115]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12162,7 +12089,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[115]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12175,7 +12102,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{115}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -12210,7 +12137,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[116]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12222,7 +12149,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[116]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12235,7 +12162,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{116}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -12264,7 +12191,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[117]
+	mi := &file_spex_v1_spex_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12276,7 +12203,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[117]
+	mi := &file_spex_v1_spex_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12289,7 +12216,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{117}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -12317,7 +12244,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[118]
+	mi := &file_spex_v1_spex_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12329,7 +12256,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[118]
+	mi := &file_spex_v1_spex_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12342,7 +12269,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{118}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -12367,7 +12294,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[119]
+	mi := &file_spex_v1_spex_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12379,7 +12306,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[119]
+	mi := &file_spex_v1_spex_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12392,7 +12319,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{119}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{118}
 }
 
 type FinishUpgradeResponse struct {
@@ -12406,7 +12333,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[120]
+	mi := &file_spex_v1_spex_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12418,7 +12345,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[120]
+	mi := &file_spex_v1_spex_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12431,7 +12358,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{120}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -12458,7 +12385,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[121]
+	mi := &file_spex_v1_spex_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12470,7 +12397,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[121]
+	mi := &file_spex_v1_spex_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12483,7 +12410,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{121}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -12502,7 +12429,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[122]
+	mi := &file_spex_v1_spex_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12514,7 +12441,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[122]
+	mi := &file_spex_v1_spex_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12527,7 +12454,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{122}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -12552,7 +12479,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[123]
+	mi := &file_spex_v1_spex_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12564,7 +12491,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[123]
+	mi := &file_spex_v1_spex_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12577,7 +12504,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{123}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -13288,7 +13215,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\fOverdueEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01B\r\n" +
-	"\v_beginnings\"\xbe\a\n" +
+	"\v_beginnings\"\x9c\a\n" +
 	"\tBlindSpot\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x12\n" +
@@ -13315,9 +13242,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tlast_time\x18; \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\x12\x1c\n" +
 	"\tinstances\x18< \x01(\x04R\tinstances\x12=\n" +
 	"\bpossible\x18\x94\n" +
-	" \x01(\v2 .spex.types.v1.PossibleDeviationR\bpossible\x12(\n" +
-	"\x0funmarked_course\x18\x9e\n" +
-	" \x03(\x03R\x0eunmarkedCourse\x12\x15\n" +
+	" \x01(\v2 .spex.types.v1.PossibleDeviationR\bpossible\x12\x15\n" +
 	"\x05title\x18\xf8\n" +
 	" \x01(\tR\x05title\x12\x13\n" +
 	"\x04task\x18\xf9\n" +
@@ -13329,7 +13254,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\tfirstTime\x12\x17\n" +
 	"\x06course\x18\xfc\n" +
 	" \x03(\x03R\x06course\x12\x13\n" +
-	"\x04note\x18\xdc\v \x01(\bR\x04note\"\xcf\x04\n" +
+	"\x04note\x18\xdc\v \x01(\bR\x04noteJ\x06\b\x9e\n" +
+	"\x10\x9f\n" +
+	"\"\xcf\x04\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12\x1a\n" +
 	"\breporter\x18\x02 \x01(\tR\breporter\x12\x1a\n" +
@@ -13361,7 +13288,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\afailing\x18\b \x01(\rR\afailing\x12'\n" +
 	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\x12\x1b\n" +
 	"\bpossible\x18\x94\n" +
-	" \x01(\rR\bpossible\"\xc9\x0f\n" +
+	" \x01(\rR\bpossible\"\x96\x0f\n" +
 	"\rDeviationInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x129\n" +
@@ -13414,13 +13341,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x10rules_of_version\x18\xcc\b \x03(\tR\x0erulesOfVersion\x12\x17\n" +
 	"\x06advice\x18\xd0\b \x01(\tR\x06advice\x12\x1e\n" +
 	"\n" +
-	"rule_title\x18\xd1\b \x01(\tR\truleTitle\x129\n" +
-	"\rnearby_losses\x18\x9e\n" +
-	" \x03(\v2\x13.spex.v1.NearbyLossR\fnearbyLosses\"0\n" +
-	"\n" +
-	"NearbyLoss\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04text\x18\x02 \x01(\tR\x04text\"\x87\x01\n" +
+	"rule_title\x18\xd1\b \x01(\tR\truleTitleJ\x06\b\x9e\n" +
+	"\x10\x9f\n" +
+	"\"\x87\x01\n" +
 	"\tRejection\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +
@@ -13896,7 +13819,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 137)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 136)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -13981,146 +13904,145 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*Account)(nil),                      // 80: spex.v1.Account
 	(*DeviationSummary)(nil),             // 81: spex.v1.DeviationSummary
 	(*DeviationInfo)(nil),                // 82: spex.v1.DeviationInfo
-	(*NearbyLoss)(nil),                   // 83: spex.v1.NearbyLoss
-	(*Rejection)(nil),                    // 84: spex.v1.Rejection
-	(*AcceptDeviationsRequest)(nil),      // 85: spex.v1.AcceptDeviationsRequest
-	(*ModelGrade)(nil),                   // 86: spex.v1.ModelGrade
-	(*AcceptDeviationsResponse)(nil),     // 87: spex.v1.AcceptDeviationsResponse
-	(*RejectDeviationsRequest)(nil),      // 88: spex.v1.RejectDeviationsRequest
-	(*RejectDeviationsResponse)(nil),     // 89: spex.v1.RejectDeviationsResponse
-	(*ListModelHistoryRequest)(nil),      // 90: spex.v1.ListModelHistoryRequest
-	(*ModelEvent)(nil),                   // 91: spex.v1.ModelEvent
-	(*ListModelHistoryResponse)(nil),     // 92: spex.v1.ListModelHistoryResponse
-	(*AcceptancePage)(nil),               // 93: spex.v1.AcceptancePage
-	(*AcceptedTransition)(nil),           // 94: spex.v1.AcceptedTransition
-	(*GetGraphRequest)(nil),              // 95: spex.v1.GetGraphRequest
-	(*GraphState)(nil),                   // 96: spex.v1.GraphState
-	(*GraphLine)(nil),                    // 97: spex.v1.GraphLine
-	(*GraphAction)(nil),                  // 98: spex.v1.GraphAction
-	(*GetGraphResponse)(nil),             // 99: spex.v1.GetGraphResponse
-	(*ListDeviationsResponse)(nil),       // 100: spex.v1.ListDeviationsResponse
-	(*DeviationFacets)(nil),              // 101: spex.v1.DeviationFacets
-	(*RuleInfo)(nil),                     // 102: spex.v1.RuleInfo
-	(*RuleOccurrence)(nil),               // 103: spex.v1.RuleOccurrence
-	(*DeviationOverflow)(nil),            // 104: spex.v1.DeviationOverflow
-	(*GetStatusRequest)(nil),             // 105: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 106: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 107: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 108: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 109: spex.v1.GetStatusResponse
-	(*ZoneRisk)(nil),                     // 110: spex.v1.ZoneRisk
-	(*ShardAdvice)(nil),                  // 111: spex.v1.ShardAdvice
-	(*GetVersionRequest)(nil),            // 112: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 113: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 114: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 115: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 116: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 117: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 118: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 119: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 120: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 121: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 122: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 123: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 124: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 125: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 126: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 127: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 128: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 129: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 130: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 131: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 132: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 133: spex.v1.NotificationTest
-	nil,                                  // 134: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 135: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 136: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 137: spex.v1.TransitionRequest.MetaEntry
-	nil,                                  // 138: spex.v1.HeldStep.DataEntry
-	nil,                                  // 139: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 140: spex.v1.Instance.MetaEntry
-	nil,                                  // 141: spex.v1.Step.DataEntry
-	nil,                                  // 142: spex.v1.Checked.OverdueEntry
-	nil,                                  // 143: spex.v1.Account.IgnoredReasonsEntry
-	nil,                                  // 144: spex.v1.Account.UncheckedReasonsEntry
-	nil,                                  // 145: spex.v1.Account.CameAgainEntry
-	nil,                                  // 146: spex.v1.DeviationFacets.StatesEntry
-	(*timestamppb.Timestamp)(nil),        // 147: google.protobuf.Timestamp
-	(*v1.Sender)(nil),                    // 148: spex.types.v1.Sender
-	(*v1.Position)(nil),                  // 149: spex.types.v1.Position
-	(*v1.Reading)(nil),                   // 150: spex.types.v1.Reading
-	(*v1.Past)(nil),                      // 151: spex.types.v1.Past
-	(*v1.Once)(nil),                      // 152: spex.types.v1.Once
-	(*v1.Transaction)(nil),               // 153: spex.types.v1.Transaction
-	(v1.LossReason)(0),                   // 154: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 155: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 156: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 157: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 158: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 159: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 160: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 161: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 162: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 163: spex.types.v1.ErrorDetail
-	(*v1.PossibleDeviation)(nil),         // 164: spex.types.v1.PossibleDeviation
-	(*v1.LostCommit)(nil),                // 165: spex.types.v1.LostCommit
-	(*v1.Revision)(nil),                  // 166: spex.types.v1.Revision
-	(*durationpb.Duration)(nil),          // 167: google.protobuf.Duration
-	(v1.ModelMode)(0),                    // 168: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 169: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 170: spex.types.v1.Transition
-	(*v1.JointJudgement)(nil),            // 171: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 172: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 173: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 174: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 175: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 176: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 177: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 178: spex.types.v1.Notifications
+	(*Rejection)(nil),                    // 83: spex.v1.Rejection
+	(*AcceptDeviationsRequest)(nil),      // 84: spex.v1.AcceptDeviationsRequest
+	(*ModelGrade)(nil),                   // 85: spex.v1.ModelGrade
+	(*AcceptDeviationsResponse)(nil),     // 86: spex.v1.AcceptDeviationsResponse
+	(*RejectDeviationsRequest)(nil),      // 87: spex.v1.RejectDeviationsRequest
+	(*RejectDeviationsResponse)(nil),     // 88: spex.v1.RejectDeviationsResponse
+	(*ListModelHistoryRequest)(nil),      // 89: spex.v1.ListModelHistoryRequest
+	(*ModelEvent)(nil),                   // 90: spex.v1.ModelEvent
+	(*ListModelHistoryResponse)(nil),     // 91: spex.v1.ListModelHistoryResponse
+	(*AcceptancePage)(nil),               // 92: spex.v1.AcceptancePage
+	(*AcceptedTransition)(nil),           // 93: spex.v1.AcceptedTransition
+	(*GetGraphRequest)(nil),              // 94: spex.v1.GetGraphRequest
+	(*GraphState)(nil),                   // 95: spex.v1.GraphState
+	(*GraphLine)(nil),                    // 96: spex.v1.GraphLine
+	(*GraphAction)(nil),                  // 97: spex.v1.GraphAction
+	(*GetGraphResponse)(nil),             // 98: spex.v1.GetGraphResponse
+	(*ListDeviationsResponse)(nil),       // 99: spex.v1.ListDeviationsResponse
+	(*DeviationFacets)(nil),              // 100: spex.v1.DeviationFacets
+	(*RuleInfo)(nil),                     // 101: spex.v1.RuleInfo
+	(*RuleOccurrence)(nil),               // 102: spex.v1.RuleOccurrence
+	(*DeviationOverflow)(nil),            // 103: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 104: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 105: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 106: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 107: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 108: spex.v1.GetStatusResponse
+	(*ZoneRisk)(nil),                     // 109: spex.v1.ZoneRisk
+	(*ShardAdvice)(nil),                  // 110: spex.v1.ShardAdvice
+	(*GetVersionRequest)(nil),            // 111: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 112: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 113: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 114: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 115: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 116: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 117: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 118: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 119: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 120: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 121: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 122: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 123: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 124: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 125: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 126: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 127: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 128: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 129: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 130: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 131: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 132: spex.v1.NotificationTest
+	nil,                                  // 133: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 134: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 135: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 136: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 137: spex.v1.HeldStep.DataEntry
+	nil,                                  // 138: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 139: spex.v1.Instance.MetaEntry
+	nil,                                  // 140: spex.v1.Step.DataEntry
+	nil,                                  // 141: spex.v1.Checked.OverdueEntry
+	nil,                                  // 142: spex.v1.Account.IgnoredReasonsEntry
+	nil,                                  // 143: spex.v1.Account.UncheckedReasonsEntry
+	nil,                                  // 144: spex.v1.Account.CameAgainEntry
+	nil,                                  // 145: spex.v1.DeviationFacets.StatesEntry
+	(*timestamppb.Timestamp)(nil),        // 146: google.protobuf.Timestamp
+	(*v1.Sender)(nil),                    // 147: spex.types.v1.Sender
+	(*v1.Position)(nil),                  // 148: spex.types.v1.Position
+	(*v1.Reading)(nil),                   // 149: spex.types.v1.Reading
+	(*v1.Past)(nil),                      // 150: spex.types.v1.Past
+	(*v1.Once)(nil),                      // 151: spex.types.v1.Once
+	(*v1.Transaction)(nil),               // 152: spex.types.v1.Transaction
+	(v1.LossReason)(0),                   // 153: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 154: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 155: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 156: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 157: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 158: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 159: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 160: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 161: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 162: spex.types.v1.ErrorDetail
+	(*v1.PossibleDeviation)(nil),         // 163: spex.types.v1.PossibleDeviation
+	(*v1.LostCommit)(nil),                // 164: spex.types.v1.LostCommit
+	(*v1.Revision)(nil),                  // 165: spex.types.v1.Revision
+	(*durationpb.Duration)(nil),          // 166: google.protobuf.Duration
+	(v1.ModelMode)(0),                    // 167: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 168: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 169: spex.types.v1.Transition
+	(*v1.JointJudgement)(nil),            // 170: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 171: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 172: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 173: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 174: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 175: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 176: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 177: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	134, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	147, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	148, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
-	135, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	147, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	136, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	147, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	149, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	137, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	150, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
-	151, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
-	152, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
-	148, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
-	153, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
-	147, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	147, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	147, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	138, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	148, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
-	147, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	147, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	147, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	154, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	155, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	156, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	157, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	139, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	133, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	146, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	147, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
+	134, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	146, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	135, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	146, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	148, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	136, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	149, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
+	150, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
+	151, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
+	147, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
+	152, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
+	146, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	146, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	146, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	137, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	147, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
+	146, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	146, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	146, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	153, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	154, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	155, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	156, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	138, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
 	35,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
 	14,  // 28: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	158, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	159, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	160, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	161, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	162, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	157, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	158, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	159, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	160, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	161, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
 	13,  // 34: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
 	18,  // 35: spex.v1.TransitionBatchRequest.dropped:type_name -> spex.v1.DroppedSteps
 	19,  // 36: spex.v1.DroppedSteps.steps:type_name -> spex.v1.MissingStep
-	147, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
-	147, // 38: spex.v1.MissingStep.until:type_name -> google.protobuf.Timestamp
-	149, // 39: spex.v1.MissingStep.position:type_name -> spex.types.v1.Position
+	146, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
+	146, // 38: spex.v1.MissingStep.until:type_name -> google.protobuf.Timestamp
+	148, // 39: spex.v1.MissingStep.position:type_name -> spex.types.v1.Position
 	16,  // 40: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	163, // 41: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	162, // 41: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
 	20,  // 42: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
 	23,  // 43: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
 	13,  // 44: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
@@ -14131,42 +14053,42 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	27,  // 49: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
 	28,  // 50: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
 	16,  // 51: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	163, // 52: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	162, // 52: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
 	21,  // 53: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
 	44,  // 54: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
 	25,  // 55: spex.v1.Answer.flush:type_name -> spex.v1.FlushStepsResponse
 	29,  // 56: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
 	0,   // 57: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	140, // 58: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	147, // 59: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	147, // 60: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	147, // 61: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	157, // 62: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	147, // 63: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	147, // 64: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	139, // 58: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	146, // 59: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	146, // 60: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	146, // 61: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	156, // 62: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	146, // 63: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	146, // 64: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
 	34,  // 65: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	149, // 66: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	147, // 67: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	148, // 66: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	146, // 67: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
 	19,  // 68: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
-	164, // 69: spex.v1.Instance.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
+	163, // 69: spex.v1.Instance.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
 	32,  // 70: spex.v1.Instance.not_checked:type_name -> spex.v1.NotChecked
-	165, // 71: spex.v1.Instance.lost_commits:type_name -> spex.types.v1.LostCommit
+	164, // 71: spex.v1.Instance.lost_commits:type_name -> spex.types.v1.LostCommit
 	33,  // 72: spex.v1.NotChecked.reasons:type_name -> spex.v1.Doubt
-	147, // 73: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	147, // 74: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	147, // 75: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	155, // 76: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	156, // 77: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	157, // 78: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	158, // 79: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	141, // 80: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	159, // 81: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	161, // 82: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	166, // 83: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
-	148, // 84: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
-	153, // 85: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
+	146, // 73: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	146, // 74: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	146, // 75: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	154, // 76: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	155, // 77: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	156, // 78: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	157, // 79: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	140, // 80: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	158, // 81: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	160, // 82: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	165, // 83: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	147, // 84: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
+	152, // 85: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
 	36,  // 86: spex.v1.Step.fold:type_name -> spex.v1.Fold
-	164, // 87: spex.v1.Step.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
+	163, // 87: spex.v1.Step.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
 	31,  // 88: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
 	10,  // 89: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
 	14,  // 90: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
@@ -14179,250 +14101,249 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	15,  // 97: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
 	0,   // 98: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
 	1,   // 99: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	163, // 100: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	162, // 100: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
 	31,  // 101: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
 	41,  // 102: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
 	10,  // 103: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	147, // 104: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	146, // 104: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
 	41,  // 105: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
 	48,  // 106: spex.v1.ApplySpecificationRequest.options:type_name -> spex.v1.ApplyOptions
-	167, // 107: spex.v1.ApplyOptions.finish_after:type_name -> google.protobuf.Duration
-	168, // 108: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	169, // 109: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	170, // 110: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	170, // 111: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	170, // 112: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	170, // 113: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	166, // 107: spex.v1.ApplyOptions.finish_after:type_name -> google.protobuf.Duration
+	167, // 108: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	168, // 109: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	169, // 110: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	169, // 111: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	169, // 112: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	169, // 113: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
 	49,  // 114: spex.v1.ApplySpecificationResponse.move:type_name -> spex.v1.InstanceMove
 	2,   // 115: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	147, // 116: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	146, // 116: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
 	59,  // 117: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	169, // 118: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	168, // 118: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
 	54,  // 119: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	168, // 120: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	167, // 120: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
 	59,  // 121: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
 	41,  // 122: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
 	59,  // 123: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	170, // 124: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	169, // 124: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
 	63,  // 125: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
 	65,  // 126: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
 	41,  // 127: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	147, // 128: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	147, // 129: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	146, // 128: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	146, // 129: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
 	64,  // 130: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
 	64,  // 131: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	147, // 132: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	170, // 133: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	170, // 134: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	146, // 132: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	169, // 133: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	169, // 134: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
 	3,   // 135: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
 	67,  // 136: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	9,   // 137: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
 	59,  // 138: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	170, // 139: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	169, // 139: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	67,  // 140: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	59,  // 141: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	170, // 142: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	169, // 142: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	59,  // 143: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
 	0,   // 144: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	170, // 145: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	169, // 145: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
 	4,   // 146: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	147, // 147: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	147, // 148: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	146, // 147: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	146, // 148: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
 	76,  // 149: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
 	74,  // 150: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
-	147, // 151: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
-	147, // 152: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	147, // 153: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	147, // 154: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	167, // 155: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	147, // 156: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	147, // 157: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	147, // 158: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
-	147, // 159: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	142, // 160: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	147, // 161: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
-	147, // 162: spex.v1.Checked.held_since:type_name -> google.protobuf.Timestamp
+	146, // 151: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	146, // 152: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	146, // 153: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	146, // 154: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	166, // 155: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	146, // 156: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	146, // 157: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	146, // 158: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
+	146, // 159: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	141, // 160: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	146, // 161: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	146, // 162: spex.v1.Checked.held_since:type_name -> google.protobuf.Timestamp
 	75,  // 163: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	147, // 164: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	146, // 164: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
 	77,  // 165: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
 	75,  // 166: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	147, // 167: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	164, // 168: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
-	147, // 169: spex.v1.BlindSpot.first_time:type_name -> google.protobuf.Timestamp
-	143, // 170: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	144, // 171: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	145, // 172: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	170, // 173: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	155, // 174: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	147, // 175: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	147, // 176: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	171, // 177: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	84,  // 178: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	157, // 179: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	146, // 167: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	163, // 168: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
+	146, // 169: spex.v1.BlindSpot.first_time:type_name -> google.protobuf.Timestamp
+	142, // 170: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	143, // 171: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	144, // 172: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	169, // 173: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	154, // 174: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	146, // 175: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	146, // 176: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	170, // 177: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	83,  // 178: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	156, // 179: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
 	75,  // 180: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
 	63,  // 181: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	147, // 182: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	147, // 183: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	172, // 184: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	147, // 185: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	146, // 182: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	146, // 183: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	171, // 184: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	146, // 185: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
 	77,  // 186: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	154, // 187: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	147, // 188: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	147, // 189: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	83,  // 190: spex.v1.DeviationInfo.nearby_losses:type_name -> spex.v1.NearbyLoss
-	147, // 191: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	170, // 192: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	147, // 193: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	59,  // 194: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	86,  // 195: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	86,  // 196: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	170, // 197: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	59,  // 198: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	170, // 199: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	173, // 200: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	147, // 201: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	147, // 202: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	147, // 203: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	170, // 204: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	59,  // 205: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	91,  // 206: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	93,  // 207: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	94,  // 208: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	170, // 209: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	147, // 210: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	147, // 211: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 212: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	170, // 213: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 214: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	98,  // 215: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	96,  // 216: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	97,  // 217: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	82,  // 218: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	41,  // 219: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	104, // 220: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	102, // 221: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	82,  // 222: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	81,  // 223: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	78,  // 224: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	79,  // 225: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	76,  // 226: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	79,  // 227: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	80,  // 228: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	101, // 229: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
-	146, // 230: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
-	174, // 231: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	175, // 232: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	103, // 233: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	147, // 234: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	159, // 235: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	147, // 236: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	167, // 237: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	176, // 238: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	177, // 239: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 240: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	178, // 241: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	107, // 242: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	106, // 243: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	108, // 244: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	108, // 245: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	147, // 246: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	110, // 247: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	111, // 248: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	147, // 249: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	167, // 250: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	167, // 251: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
-	114, // 252: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	114, // 253: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	167, // 254: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	167, // 255: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
-	114, // 256: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 257: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	167, // 258: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	119, // 259: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	119, // 260: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	119, // 261: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	120, // 262: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	111, // 263: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 264: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	167, // 265: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	133, // 266: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 267: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 268: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 269: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 270: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	30,  // 271: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	38,  // 272: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	40,  // 273: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	43,  // 274: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 275: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	45,  // 276: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	22,  // 277: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	24,  // 278: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
-	47,  // 279: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	51,  // 280: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	53,  // 281: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	56,  // 282: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	58,  // 283: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	61,  // 284: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	66,  // 285: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	69,  // 286: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	71,  // 287: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	73,  // 288: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	85,  // 289: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	88,  // 290: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	90,  // 291: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	95,  // 292: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	105, // 293: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	112, // 294: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	115, // 295: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	117, // 296: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	121, // 297: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	123, // 298: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	125, // 299: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	127, // 300: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	129, // 301: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	131, // 302: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 303: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 304: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	21,  // 305: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	20,  // 306: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	37,  // 307: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	39,  // 308: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	42,  // 309: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	44,  // 310: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 311: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	46,  // 312: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	26,  // 313: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	25,  // 314: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
-	50,  // 315: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	52,  // 316: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	55,  // 317: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	57,  // 318: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	60,  // 319: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	62,  // 320: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	68,  // 321: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	70,  // 322: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	72,  // 323: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	100, // 324: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	87,  // 325: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	89,  // 326: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	92,  // 327: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	99,  // 328: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	109, // 329: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	113, // 330: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	116, // 331: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	118, // 332: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	122, // 333: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	124, // 334: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	126, // 335: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	128, // 336: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	130, // 337: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	132, // 338: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	303, // [303:339] is the sub-list for method output_type
-	267, // [267:303] is the sub-list for method input_type
-	267, // [267:267] is the sub-list for extension type_name
-	267, // [267:267] is the sub-list for extension extendee
-	0,   // [0:267] is the sub-list for field type_name
+	153, // 187: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	146, // 188: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	146, // 189: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	146, // 190: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	169, // 191: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	146, // 192: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	59,  // 193: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	85,  // 194: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	85,  // 195: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	169, // 196: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	59,  // 197: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	169, // 198: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	172, // 199: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	146, // 200: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	146, // 201: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	146, // 202: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	169, // 203: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	59,  // 204: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	90,  // 205: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	92,  // 206: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	93,  // 207: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	169, // 208: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	146, // 209: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	146, // 210: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 211: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	169, // 212: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 213: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	97,  // 214: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	95,  // 215: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	96,  // 216: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	82,  // 217: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	41,  // 218: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	103, // 219: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	101, // 220: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	82,  // 221: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	81,  // 222: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	78,  // 223: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	79,  // 224: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	76,  // 225: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	79,  // 226: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	80,  // 227: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	100, // 228: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
+	145, // 229: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
+	173, // 230: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	174, // 231: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	102, // 232: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	146, // 233: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	158, // 234: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	146, // 235: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	166, // 236: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	175, // 237: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	176, // 238: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 239: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	177, // 240: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	106, // 241: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	105, // 242: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	107, // 243: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	107, // 244: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	146, // 245: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	109, // 246: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	110, // 247: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	146, // 248: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	166, // 249: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	166, // 250: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
+	113, // 251: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	113, // 252: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	166, // 253: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	166, // 254: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
+	113, // 255: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 256: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	166, // 257: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	118, // 258: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	118, // 259: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	118, // 260: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	119, // 261: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	110, // 262: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 263: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	166, // 264: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	132, // 265: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 266: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 267: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 268: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 269: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	30,  // 270: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	38,  // 271: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	40,  // 272: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	43,  // 273: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 274: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	45,  // 275: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 276: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	24,  // 277: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
+	47,  // 278: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	51,  // 279: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	53,  // 280: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	56,  // 281: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	58,  // 282: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	61,  // 283: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	66,  // 284: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	69,  // 285: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	71,  // 286: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	73,  // 287: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	84,  // 288: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	87,  // 289: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	89,  // 290: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	94,  // 291: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	104, // 292: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	111, // 293: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	114, // 294: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	116, // 295: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	120, // 296: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	122, // 297: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	124, // 298: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	126, // 299: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	128, // 300: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	130, // 301: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 302: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 303: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 304: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 305: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	37,  // 306: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	39,  // 307: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	42,  // 308: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	44,  // 309: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 310: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	46,  // 311: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	26,  // 312: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	25,  // 313: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
+	50,  // 314: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	52,  // 315: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	55,  // 316: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	57,  // 317: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	60,  // 318: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	62,  // 319: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	68,  // 320: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	70,  // 321: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	72,  // 322: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	99,  // 323: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	86,  // 324: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	88,  // 325: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	91,  // 326: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	98,  // 327: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	108, // 328: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	112, // 329: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	115, // 330: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	117, // 331: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	121, // 332: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	123, // 333: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	125, // 334: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	127, // 335: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	129, // 336: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	131, // 337: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	302, // [302:338] is the sub-list for method output_type
+	266, // [266:302] is the sub-list for method input_type
+	266, // [266:266] is the sub-list for extension type_name
+	266, // [266:266] is the sub-list for extension extendee
+	0,   // [0:266] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -14452,17 +14373,17 @@ func file_spex_v1_spex_proto_init() {
 	}
 	file_spex_v1_spex_proto_msgTypes[49].OneofWrappers = []any{}
 	file_spex_v1_spex_proto_msgTypes[68].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[77].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[98].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[107].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[115].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[76].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[97].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[106].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[114].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   137,
+			NumMessages:   136,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

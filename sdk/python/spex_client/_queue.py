@@ -102,7 +102,17 @@ class Queue:
             self._broad[entry] = None
             self._covering[instance] = entry
         if len(self._broad) > MAX_BROAD_NAMES:
-            self.remove(next(iter(self._broad)))
+            self._forget_instance(next(iter(self._broad)))
+
+    def _forget_instance(self, entry: Entry) -> None:
+        """Remove a name. One name without an id stands for all such steps, from the first until Spex has that name."""
+        self.remove(entry)
+        name = json.loads(entry.line)
+        instance = f"{name['namespace']}/"
+        if instance not in self._covering:
+            line = json.dumps({"namespace": name["namespace"], "event_time": name["event_time"]})
+            self._covering[instance] = Entry(instance, line.encode(), is_name=True)
+            self._keep(self._covering[instance])
 
     def note_dropped(self) -> None:
         """Queue the count of dropped steps in place of the last count, if it has changed."""

@@ -131,7 +131,17 @@ export class Queue {
     this.#broad.add(entry);
     this.#covering.set(instance, entry);
     const [oldest] = this.#broad;
-    if (oldest && this.#broad.size > MAX_BROAD_NAMES) this.remove(oldest);
+    if (oldest && this.#broad.size > MAX_BROAD_NAMES) this.#forgetInstance(oldest);
+  }
+
+  /** Removes a name. One name without an id stands for all such steps, from the first until Spex has that name. */
+  #forgetInstance(entry: Entry): void {
+    this.remove(entry);
+    const { namespace, event_time }: Name = JSON.parse(entry.line);
+    const instance = `${namespace}/`;
+    if (this.#covering.has(instance)) return;
+    const line = JSON.stringify({ namespace, event_time });
+    this.#covering.set(instance, this.#keep({ instance, isName: true, line, bytes: Buffer.byteLength(line) }));
   }
 
   /** Queues the count of dropped steps in place of the last count, if it has changed. */

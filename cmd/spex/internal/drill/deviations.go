@@ -21,7 +21,7 @@ const drillHeartbeat = time.Second
 // drillKinds are the kinds of reports about an instance that did something wrong.
 var drillKinds = []typesv1.ReportKind{
 	typesv1.ReportKind_REPORT_KIND_DEVIATION, typesv1.ReportKind_REPORT_KIND_TIMEOUT, typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION,
-	typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, typesv1.ReportKind_REPORT_KIND_LOST_STEP,
+	typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION,
 	typesv1.ReportKind_REPORT_KIND_RULE_BROKEN, typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE, typesv1.ReportKind_REPORT_KIND_WITHDRAWN,
 	typesv1.ReportKind_REPORT_KIND_POSSIBLE_DEVIATION,
 }

@@ -74,7 +74,7 @@ type InstanceJSON struct {
 	SpecVersion uint64            `json:"spec_version"`
 	State       string            `json:"state"`       // its present state
 	Conformance string            `json:"conformance"` // the worst of its steps, in the order `ok`, `unchecked`, `new`, `pending`, `unclear`, `forbidden`
-	Deviating   bool              `json:"deviating"`   // it counts as deviating in `spex instance count`, or has lost a step; `conformance` may still be `ok`
+	Deviating   bool              `json:"deviating"`   // it counts as deviating in `spex instance count`; `conformance` may still be `ok`
 	Overdue     bool              `json:"overdue"`     // a step has not come whose deadline has passed, by a timeout or by a rule
 	Seq         uint64            `json:"seq"`         // the sequence number of its last step
 	Meta        map[string]string `json:"meta"`        // the metadata that it began with
@@ -344,7 +344,7 @@ func InstanceToJSON(i *spexv1.Instance) InstanceJSON {
 		WaitsFor:     append([]string{}, i.GetWaitsFor()...),
 		Shard:        i.GetShard(),
 		Conformance:  i.GetConformance(),
-		Deviating:    protocol.Deviating(i) || i.GetLost() > 0,
+		Deviating:    protocol.Deviating(i),
 		Overdue:      protocol.Overdue(i),
 		Lost:         i.GetLost(),
 		Adopted:      i.GetAdopted(),

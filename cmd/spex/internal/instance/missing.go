@@ -9,7 +9,7 @@ import (
 // MissingStepJSON is a step that an instance lacks.
 type MissingStepJSON struct {
 	Action    string `json:"action"`               // empty if it is unknown
-	Reason    string `json:"reason"`               // `refused`, `dropped`, `too_early`, `too_late`, `lost`, `cause` or `restore`
+	Reason    string `json:"reason"`               // `refused`, `dropped`, `too_early`, `too_late`, `lost`, `cause`, `gap`, `id_clash` or `restore`
 	EventTime string `json:"event_time,omitempty"` // send the step with this time to end the mark
 	Skipped   bool   `json:"skipped,omitempty"`    // only if it was dropped with a record that ingest has skipped
 }

@@ -51,7 +51,7 @@ func NewDeviationsCommand(a *cli.App) *cobra.Command {
 		Use:   "deviations [DEVIATION]",
 		Short: "List what is wrong, and what was not checked",
 		Long: `List every way in which your systems differ from their specifications, the worst first:
-forbidden, unclear and new steps, broken rules, missed deadlines, timeouts and lost steps.
+forbidden, unclear and new steps, broken rules, missed deadlines and timeouts.
 Below them, NOT CHECKED lists possible deviations, which a missing step or another order of the
 steps could explain, and all else that Spex could not check. These entries are grouped by what
 you have to do. Every entry has an id and a state. Give the id as DEVIATION to see the details:

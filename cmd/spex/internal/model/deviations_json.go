@@ -46,12 +46,6 @@ type occurrenceJSON struct {
 	EventTime view.JSONTime `json:"event_time"` // its event time, or the deadline that was missed
 }
 
-// nearbyLossJSON is a loss of steps whose instances are unknown.
-type nearbyLossJSON struct {
-	ID   string `json:"id"`   // that of its entry under NOT CHECKED
-	Text string `json:"text"` // what was lost and when, human-readable
-}
-
 // summaryJSON is the document of `spex deviations --summary`.
 type summaryJSON struct {
 	view.VerdictJSON
@@ -90,9 +84,6 @@ func listToJSON(resp *spexv1.ListDeviationsResponse) []deviationJSON {
 	return cli.MapSlice(resp.GetList(), func(d *spexv1.DeviationInfo) deviationJSON {
 		out := deviationToJSON(d)
 		out.Advice = d.GetAdvice()
-		for _, loss := range d.GetNearbyLosses() {
-			out.NearbyLosses = append(out.NearbyLosses, nearbyLossJSON{loss.GetId(), loss.GetText()})
-		}
 		if d.GetRule() != "" {
 			out.asRule(resp, d.GetRule(), d.GetKind())
 		}

@@ -98,7 +98,6 @@ type deviationJSON struct {
 
 	Advice string `json:"advice,omitempty"` // if the newest version allows it: what to do, human-readable
 
-	NearbyLosses []nearbyLossJSON `json:"nearby_losses,omitempty"` // losses from its time whose instances are unknown
 }
 
 func deviationToJSON(d *spexv1.DeviationInfo) deviationJSON {

@@ -59,7 +59,7 @@ Beside the fields in docs/monitoring.md#your-own-webhook, a CloudEvent can have:
   back                   true if the deviation has happened again after it was fixed
   command                the command that shows the details
 
-Alertmanager gets the alerts SpexDeviation, SpexNewStep, SpexTimeout, SpexLostStep,
+Alertmanager gets the alerts SpexDeviation, SpexNewStep, SpexTimeout,
 SpexRuleBroken, SpexRuleOverdue, SpexRuleUnchecked and SpexStepsNotChecked. Where
 they apply, the labels are cluster, namespace, specification, step, state, action,
 rule and line. The severity is warning, or info for an unchecked rule. An alert ends

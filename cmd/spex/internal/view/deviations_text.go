@@ -86,9 +86,6 @@ func DeviationNotes(d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse
 	if d.GetAdvice() != "" {
 		notes = append(notes, d.GetAdvice())
 	}
-	for _, loss := range d.GetNearbyLosses() {
-		notes = append(notes, fmt.Sprintf("%s See %s.", loss.GetText(), loss.GetId()))
-	}
 	return notes
 }
 

@@ -11,9 +11,6 @@ export const worstFirst = { only_list: true, order: 'DEVIATION_ORDER_WORST' };
 
 export const linkTo = d => link(['deviations', d.id]);
 
-/** Names the losses from the time of a deviation, each in an element. @type {(d: {nearby_losses: {id: string, text: string}[]}, tag: string) => HTMLElement[]} */
-export const nearbyLosses = (d, tag) => d.nearby_losses.map(loss => h(tag, null, name(loss.text), ' ', h('a', { href: linkTo(loss) }, loss.id)));
-
 /**
  * Says what deviates, as the command does.
  * @type {(d: {kind: string, title: string, rule_title?: string, conformance: string, existing_rows: boolean, transition: object}) => HTMLElement}

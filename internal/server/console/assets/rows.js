@@ -1,7 +1,7 @@
 // @ts-check
 // The table of deviations and doubts. Proved deviations come first. Doubts follow in the same columns, under what there is to do.
 
-import { course, firstOf, lastDecision, lastOf, linkTo, lookOf, nearbyLosses, stateOf, titleOf } from './deviations.js';
+import { course, firstOf, lastDecision, lastOf, linkTo, lookOf, stateOf, titleOf } from './deviations.js';
 import { h, name } from './dom.js';
 import { toView } from './filters.js';
 import { ago, moment, number } from './format.js';
@@ -25,7 +25,7 @@ import { doubtTitle, headingOf, isDoubt, newestCaseOf, tasks } from './unchecked
 const ofDeviation = d => ({
   title: titleOf(d),
   rule: d.rule_title && name(d.rule),
-  notes: [d.consequences ? h('small', consequences(d, 1)) : null, d.advice ? h('small', name(d.advice)) : null, nearbyLosses(d, 'small')],
+  notes: [d.consequences ? h('small', consequences(d, 1)) : null, d.advice ? h('small', name(d.advice)) : null],
   instance: d.last_instance,
 });
 

@@ -122,6 +122,7 @@ type Record struct {
 	//	*Record_Watermark
 	//	*Record_Memo
 	//	*Record_Impact
+	//	*Record_StrayLosses
 	Kind          isRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -452,6 +453,15 @@ func (x *Record) GetImpact() *ImpactRecord {
 	return nil
 }
 
+func (x *Record) GetStrayLosses() *StrayLosses {
+	if x != nil {
+		if x, ok := x.Kind.(*Record_StrayLosses); ok {
+			return x.StrayLosses
+		}
+	}
+	return nil
+}
+
 type isRecord_Kind interface {
 	isRecord_Kind()
 }
@@ -584,6 +594,10 @@ type Record_Impact struct {
 	Impact *ImpactRecord `protobuf:"bytes,1000,opt,name=impact,proto3,oneof"`
 }
 
+type Record_StrayLosses struct {
+	StrayLosses *StrayLosses `protobuf:"bytes,1500,opt,name=stray_losses,json=strayLosses,proto3,oneof"`
+}
+
 func (*Record_ShardHeader) isRecord_Kind() {}
 
 func (*Record_CatalogHeader) isRecord_Kind() {}
@@ -647,6 +661,8 @@ func (*Record_Watermark) isRecord_Kind() {}
 func (*Record_Memo) isRecord_Kind() {}
 
 func (*Record_Impact) isRecord_Kind() {}
+
+func (*Record_StrayLosses) isRecord_Kind() {}
 
 // LedgerRecord counts the reports that say the same.
 type LedgerRecord struct {
@@ -6877,7 +6893,7 @@ var File_spex_state_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\xc2\x0e\n" +
+	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\x84\x0f\n" +
 	"\x06Record\x12?\n" +
 	"\fshard_header\x18\x01 \x01(\v2\x1a.spex.state.v1.ShardHeaderH\x00R\vshardHeader\x12E\n" +
 	"\x0ecatalog_header\x18\x02 \x01(\v2\x1c.spex.state.v1.CatalogHeaderH\x00R\rcatalogHeader\x122\n" +
@@ -6913,7 +6929,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bdecision\x18\x85\a \x01(\v2\x17.spex.state.v1.DecisionH\x00R\bdecision\x129\n" +
 	"\twatermark\x18\xac\a \x01(\v2\x18.spex.state.v1.WatermarkH\x00R\twatermark\x120\n" +
 	"\x04memo\x18\xad\a \x01(\v2\x19.spex.state.v1.SourceMemoH\x00R\x04memo\x126\n" +
-	"\x06impact\x18\xe8\a \x01(\v2\x1b.spex.state.v1.ImpactRecordH\x00R\x06impactB\x06\n" +
+	"\x06impact\x18\xe8\a \x01(\v2\x1b.spex.state.v1.ImpactRecordH\x00R\x06impact\x12@\n" +
+	"\fstray_losses\x18\xdc\v \x01(\v2\x1a.spex.state.v1.StrayLossesH\x00R\vstrayLossesB\x06\n" +
 	"\x04kind\"\xfd\x04\n" +
 	"\fLedgerRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12-\n" +
@@ -7641,45 +7658,46 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*Decision)(nil),             // 66: spex.state.v1.Decision
 	(*Watermark)(nil),            // 67: spex.state.v1.Watermark
 	(*SourceMemo)(nil),           // 68: spex.state.v1.SourceMemo
-	(*SpecKey)(nil),              // 69: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),           // 70: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),        // 71: spex.types.v1.Transition
-	(*RunCount)(nil),             // 72: spex.state.v1.RunCount
-	(*Restore)(nil),              // 73: spex.state.v1.Restore
-	(*Split)(nil),                // 74: spex.state.v1.Split
-	(*SlotRange)(nil),            // 75: spex.state.v1.SlotRange
-	(*Settings)(nil),             // 76: spex.state.v1.Settings
-	(*Backup)(nil),               // 77: spex.state.v1.Backup
-	(*v1.Specification)(nil),     // 78: spex.types.v1.Specification
-	(v1.ModelMode)(0),            // 79: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),        // 80: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),        // 81: spex.types.v1.RuleCounts
-	(*EndedRollout)(nil),         // 82: spex.state.v1.EndedRollout
-	(*VersionedTransition)(nil),  // 83: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),              // 84: spex.types.v1.Verdict
-	(*StepRef)(nil),              // 85: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),    // 86: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),      // 87: spex.types.v1.Consequences
-	(*Key)(nil),                  // 88: spex.state.v1.Key
-	(*ReleaseRecord)(nil),        // 89: spex.state.v1.ReleaseRecord
-	(*v1.Position)(nil),          // 90: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),       // 91: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),              // 92: spex.state.v1.PastRow
-	(v1.CountsFrom)(0),           // 93: spex.types.v1.CountsFrom
-	(v1.LossReason)(0),           // 94: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),     // 95: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),         // 96: spex.types.v1.Judgement
-	(*v1.Origin)(nil),            // 97: spex.types.v1.Origin
-	(*v1.Finding)(nil),           // 98: spex.types.v1.Finding
-	(v1.StepKind)(0),             // 99: spex.types.v1.StepKind
-	(*v1.LogPlace)(nil),          // 100: spex.types.v1.LogPlace
-	(*v1.PossibleDeviation)(nil), // 101: spex.types.v1.PossibleDeviation
-	(v1.Effect)(0),               // 102: spex.types.v1.Effect
-	(*Step)(nil),                 // 103: spex.state.v1.Step
-	(v1.ModelEventKind)(0),       // 104: spex.types.v1.ModelEventKind
-	(NodeState)(0),               // 105: spex.state.v1.NodeState
-	(*Erasure)(nil),              // 106: spex.state.v1.Erasure
-	(*v1.LostCommit)(nil),        // 107: spex.types.v1.LostCommit
+	(*StrayLosses)(nil),          // 69: spex.state.v1.StrayLosses
+	(*SpecKey)(nil),              // 70: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),           // 71: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),        // 72: spex.types.v1.Transition
+	(*RunCount)(nil),             // 73: spex.state.v1.RunCount
+	(*Restore)(nil),              // 74: spex.state.v1.Restore
+	(*Split)(nil),                // 75: spex.state.v1.Split
+	(*SlotRange)(nil),            // 76: spex.state.v1.SlotRange
+	(*Settings)(nil),             // 77: spex.state.v1.Settings
+	(*Backup)(nil),               // 78: spex.state.v1.Backup
+	(*v1.Specification)(nil),     // 79: spex.types.v1.Specification
+	(v1.ModelMode)(0),            // 80: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),        // 81: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),        // 82: spex.types.v1.RuleCounts
+	(*EndedRollout)(nil),         // 83: spex.state.v1.EndedRollout
+	(*VersionedTransition)(nil),  // 84: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),              // 85: spex.types.v1.Verdict
+	(*StepRef)(nil),              // 86: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),    // 87: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),      // 88: spex.types.v1.Consequences
+	(*Key)(nil),                  // 89: spex.state.v1.Key
+	(*ReleaseRecord)(nil),        // 90: spex.state.v1.ReleaseRecord
+	(*v1.Position)(nil),          // 91: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),       // 92: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),              // 93: spex.state.v1.PastRow
+	(v1.CountsFrom)(0),           // 94: spex.types.v1.CountsFrom
+	(v1.LossReason)(0),           // 95: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),     // 96: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),         // 97: spex.types.v1.Judgement
+	(*v1.Origin)(nil),            // 98: spex.types.v1.Origin
+	(*v1.Finding)(nil),           // 99: spex.types.v1.Finding
+	(v1.StepKind)(0),             // 100: spex.types.v1.StepKind
+	(*v1.LogPlace)(nil),          // 101: spex.types.v1.LogPlace
+	(*v1.PossibleDeviation)(nil), // 102: spex.types.v1.PossibleDeviation
+	(v1.Effect)(0),               // 103: spex.types.v1.Effect
+	(*Step)(nil),                 // 104: spex.state.v1.Step
+	(v1.ModelEventKind)(0),       // 105: spex.types.v1.ModelEventKind
+	(NodeState)(0),               // 106: spex.state.v1.NodeState
+	(*Erasure)(nil),              // 107: spex.state.v1.Erasure
+	(*v1.LostCommit)(nil),        // 108: spex.types.v1.LostCommit
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -7714,139 +7732,140 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	67,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
 	68,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
 	19,  // 31: spex.state.v1.Record.impact:type_name -> spex.state.v1.ImpactRecord
-	69,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	70,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	71,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
-	49,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
-	49,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	72,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
-	73,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	58,  // 39: spex.state.v1.ShardHeader.recovery:type_name -> spex.state.v1.Recovery
-	74,  // 40: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	74,  // 41: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	74,  // 42: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	75,  // 43: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	76,  // 44: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	73,  // 45: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	77,  // 46: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	74,  // 47: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	74,  // 48: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	69,  // 49: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	78,  // 50: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	79,  // 51: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	80,  // 52: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
-	8,   // 53: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	81,  // 54: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
-	82,  // 55: spex.state.v1.SpecRecord.ended_rollout:type_name -> spex.state.v1.EndedRollout
-	7,   // 56: spex.state.v1.SpecRecord.heir:type_name -> spex.state.v1.Heir
-	0,   // 57: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	83,  // 58: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	71,  // 59: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	84,  // 60: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	85,  // 61: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	85,  // 62: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	86,  // 63: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	34,  // 64: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	87,  // 65: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	11,  // 66: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
-	85,  // 67: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
-	13,  // 68: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	71,  // 69: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	88,  // 70: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	69,  // 71: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	14,  // 72: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	34,  // 73: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	33,  // 74: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	25,  // 75: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	24,  // 76: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
-	21,  // 77: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	20,  // 78: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
-	38,  // 79: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
-	16,  // 80: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
-	39,  // 81: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
-	17,  // 82: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
-	18,  // 83: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
-	89,  // 84: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
-	90,  // 85: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	22,  // 86: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
-	21,  // 87: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	34,  // 88: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	71,  // 89: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	91,  // 90: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	31,  // 91: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	29,  // 92: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
-	28,  // 93: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
-	27,  // 94: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
-	26,  // 95: spex.state.v1.RuleState.unseen:type_name -> spex.state.v1.UnseenSteps
-	31,  // 96: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
-	30,  // 97: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
-	92,  // 98: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
-	32,  // 99: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	93,  // 100: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
-	71,  // 101: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	94,  // 102: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	95,  // 103: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	71,  // 104: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	84,  // 105: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	96,  // 106: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	97,  // 107: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	98,  // 108: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	99,  // 109: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	36,  // 110: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
-	71,  // 111: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
-	37,  // 112: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
-	100, // 113: spex.state.v1.RareEvidence.log_place:type_name -> spex.types.v1.LogPlace
-	70,  // 114: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
-	42,  // 115: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
-	40,  // 116: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
-	90,  // 117: spex.state.v1.MissingStep.position:type_name -> spex.types.v1.Position
-	59,  // 118: spex.state.v1.MissingStep.undone:type_name -> spex.state.v1.Undone
-	101, // 119: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
-	41,  // 120: spex.state.v1.Possibilities.ways:type_name -> spex.state.v1.Way
-	25,  // 121: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	34,  // 122: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	40,  // 123: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
-	35,  // 124: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	84,  // 125: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	102, // 126: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	44,  // 127: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	85,  // 128: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	69,  // 129: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	71,  // 130: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	34,  // 131: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	88,  // 132: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	48,  // 133: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	103, // 134: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	69,  // 135: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	85,  // 136: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	71,  // 137: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	96,  // 138: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	70,  // 139: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	79,  // 140: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	34,  // 141: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	86,  // 142: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	97,  // 143: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	33,  // 144: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	98,  // 145: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	101, // 146: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
-	69,  // 147: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	78,  // 148: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	69,  // 149: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	79,  // 150: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	71,  // 151: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	104, // 152: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	71,  // 153: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	105, // 154: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 155: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	69,  // 156: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	106, // 157: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	88,  // 158: spex.state.v1.Recovery.marked_through:type_name -> spex.state.v1.Key
-	107, // 159: spex.state.v1.Undone.commit:type_name -> spex.types.v1.LostCommit
-	160, // [160:160] is the sub-list for method output_type
-	160, // [160:160] is the sub-list for method input_type
-	160, // [160:160] is the sub-list for extension type_name
-	160, // [160:160] is the sub-list for extension extendee
-	0,   // [0:160] is the sub-list for field type_name
+	69,  // 32: spex.state.v1.Record.stray_losses:type_name -> spex.state.v1.StrayLosses
+	70,  // 33: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	71,  // 34: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	72,  // 35: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	49,  // 36: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	49,  // 37: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	73,  // 38: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
+	74,  // 39: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	58,  // 40: spex.state.v1.ShardHeader.recovery:type_name -> spex.state.v1.Recovery
+	75,  // 41: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	75,  // 42: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	75,  // 43: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	76,  // 44: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	77,  // 45: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	74,  // 46: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	78,  // 47: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	75,  // 48: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	75,  // 49: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	70,  // 50: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	79,  // 51: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	80,  // 52: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	81,  // 53: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	8,   // 54: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
+	82,  // 55: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	83,  // 56: spex.state.v1.SpecRecord.ended_rollout:type_name -> spex.state.v1.EndedRollout
+	7,   // 57: spex.state.v1.SpecRecord.heir:type_name -> spex.state.v1.Heir
+	0,   // 58: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	84,  // 59: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	72,  // 60: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	85,  // 61: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	86,  // 62: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	86,  // 63: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	87,  // 64: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	34,  // 65: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	88,  // 66: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	11,  // 67: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
+	86,  // 68: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
+	13,  // 69: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	72,  // 70: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	89,  // 71: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	70,  // 72: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	14,  // 73: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	34,  // 74: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	33,  // 75: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	25,  // 76: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	24,  // 77: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	21,  // 78: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
+	20,  // 79: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
+	38,  // 80: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
+	16,  // 81: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
+	39,  // 82: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
+	17,  // 83: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
+	18,  // 84: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
+	90,  // 85: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
+	91,  // 86: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	22,  // 87: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
+	21,  // 88: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	34,  // 89: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	72,  // 90: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	92,  // 91: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	31,  // 92: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	29,  // 93: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
+	28,  // 94: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
+	27,  // 95: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
+	26,  // 96: spex.state.v1.RuleState.unseen:type_name -> spex.state.v1.UnseenSteps
+	31,  // 97: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
+	30,  // 98: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
+	93,  // 99: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	32,  // 100: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
+	94,  // 101: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
+	72,  // 102: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	95,  // 103: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	96,  // 104: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	72,  // 105: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	85,  // 106: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	97,  // 107: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	98,  // 108: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	99,  // 109: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	100, // 110: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	36,  // 111: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
+	72,  // 112: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
+	37,  // 113: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
+	101, // 114: spex.state.v1.RareEvidence.log_place:type_name -> spex.types.v1.LogPlace
+	71,  // 115: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
+	42,  // 116: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
+	40,  // 117: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
+	91,  // 118: spex.state.v1.MissingStep.position:type_name -> spex.types.v1.Position
+	59,  // 119: spex.state.v1.MissingStep.undone:type_name -> spex.state.v1.Undone
+	102, // 120: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
+	41,  // 121: spex.state.v1.Possibilities.ways:type_name -> spex.state.v1.Way
+	25,  // 122: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	34,  // 123: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	40,  // 124: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
+	35,  // 125: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	85,  // 126: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	103, // 127: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	44,  // 128: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	86,  // 129: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	70,  // 130: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	72,  // 131: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	34,  // 132: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	89,  // 133: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	48,  // 134: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	104, // 135: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	70,  // 136: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	86,  // 137: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	72,  // 138: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	97,  // 139: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	71,  // 140: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	80,  // 141: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	34,  // 142: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	87,  // 143: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	98,  // 144: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	33,  // 145: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	99,  // 146: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	102, // 147: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
+	70,  // 148: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	79,  // 149: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	70,  // 150: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	80,  // 151: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	72,  // 152: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	105, // 153: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	72,  // 154: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	106, // 155: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 156: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	70,  // 157: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	107, // 158: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	89,  // 159: spex.state.v1.Recovery.marked_through:type_name -> spex.state.v1.Key
+	108, // 160: spex.state.v1.Undone.commit:type_name -> spex.types.v1.LostCommit
+	161, // [161:161] is the sub-list for method output_type
+	161, // [161:161] is the sub-list for method input_type
+	161, // [161:161] is the sub-list for extension type_name
+	161, // [161:161] is the sub-list for extension extendee
+	0,   // [0:161] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -7888,6 +7907,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 		(*Record_Watermark)(nil),
 		(*Record_Memo)(nil),
 		(*Record_Impact)(nil),
+		(*Record_StrayLosses)(nil),
 	}
 	file_spex_state_v1_snapshot_proto_msgTypes[38].OneofWrappers = []any{}
 	type x struct{}

@@ -5,7 +5,7 @@ import { h, name } from '../dom.js';
 import { aboutVersion, api, transition } from '../api.js';
 import { many, moves } from '../charts.js';
 import { triageForm } from '../decision.js';
-import { course, decided, firstOf, lastOf, lookOf, missing, nearbyLosses, span, stateOf, titleOf, worstFirst } from '../deviations.js';
+import { course, decided, firstOf, lastOf, lookOf, missing, span, stateOf, titleOf, worstFirst } from '../deviations.js';
 import { exampleOf, inCommon, loadDiagnosis, loadPossibleExample } from '../diagnosis.js';
 import { ago, moment, number } from '../format.js';
 import { graph } from '../graph.js';
@@ -198,7 +198,6 @@ export function view(data, params) {
         d.consequences ? h('p.consequences', null, consequences(d)) : null,
         d.triage ? h('p.decided', null, decided(d)) : null,
         d.advice ? h('p', null, name(d.advice)) : null,
-        ...nearbyLosses(d, 'p'),
         facts([['Times', number(d.count)], firstOf(d) && ['First', at(moment(firstOf(d)), d.first_instance)], lastOf(d) && ['Last', at(ago(lastOf(d)), d.last_instance)]]),
         inCommon(diagnosis), exampleOf(d, example, diagnosis, params, r?.rule)),
       h('aside', null, d.course.length ? chart(d, found.periods) : null,

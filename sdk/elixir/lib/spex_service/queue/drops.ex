@@ -7,7 +7,7 @@ defmodule SpexService.Queue.Drops do
   alias SpexService.Queue.{Job, Tally}
   alias SpexService.Transport.HTTP
 
-  # Beyond the first number, the drops of an instance share a notice. Beyond the second, they are only counted.
+  # Beyond the first number, the drops of an instance share a notice. Beyond the second, all share one without an id.
   @exact_notices 10_000
   @max_notices 100_000
 
@@ -16,7 +16,12 @@ defmodule SpexService.Queue.Drops do
   def drop(job, why) do
     total = Tally.add(:dropped, 1)
     if Tally.log?(:drop_logged), do: Logger.error("Spex: dropped a step of #{job.key}, and #{total} in all: #{why}")
-    if Tally.get(:notices) < @max_notices, do: notice(job, job.step)
+
+    case Tally.get(:notices) do
+      count when count < @max_notices -> notice(job, job.step)
+      @max_notices -> notice(job, Map.take(job.step, [:event_time]))
+      _ -> nil
+    end
   end
 
   @doc "Whether a job should also stand for the next drop. The notice of a beginning must keep its action."

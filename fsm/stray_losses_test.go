@@ -1,0 +1,157 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// lose tells of a loss without its instance, as a leader does.
+func (r *rental) lose(losses ...*statev1.StrayLoss) {
+	cmd := &statev1.StrayLosses{Namespace: rentalSpec.Namespace, Spec: rentalSpec.Name, List: losses}
+	r.apply(&statev1.Command{Kind: &statev1.Command_RecordStrayLosses{RecordStrayLosses: cmd}})
+	for _, excuse := range r.shard.ExcusesFor(cmd) {
+		r.apply(excuse)
+	}
+}
+
+// cutLine returns the loss of one step between two times of a script. It has a time of its own for each id.
+func cutLine(id uint64, from, until time.Duration) *statev1.StrayLoss {
+	return &statev1.StrayLoss{Id: id, Reason: missingstep.Skipped, Steps: 1, From: base.Add(from).UnixNano(), Until: base.Add(until).UnixNano()}
+}
+
+func TestWhatALossWithoutAnInstanceExplains(t *testing.T) {
+	const excused = "(lacks) (excused)"
+	one := []*statev1.StrayLoss{cutLine(1, 10*time.Second, 20*time.Second)}
+	two := append([]*statev1.StrayLoss{cutLine(2, 11*time.Second, 19*time.Second)}, one...)
+	ofCharge, gap := cutLine(1, 10*time.Second, 20*time.Second), cutLine(1, 10*time.Second, 20*time.Second)
+	ofCharge.Action, gap.Steps = "charge", 0
+	for _, tt := range []struct {
+		name, file, script string
+		losses             []*statev1.StrayLoss
+		want               string
+	}{
+		{"nothing in a correct instance", "rental", "begin; pay t=5s; close t=30s", one, ""},
+		{"the next step", "rental", "begin; close t=20s", one, excused},
+		{"a later step", "rental", "begin; charge n=1 t=25s; close t=50s", one, excused},
+		{"a step of a learned model", "sealed", "begin; close t=20s; judge", one, excused},
+		{"not the step before it", "rental", "begin; close t=10s", one, "close"},
+		{"not two steps", "rental", "begin; return t=20s", one, "return (lacks)"},
+		{"nor if it is told twice", "rental", "begin; return t=20s", append(one, one...), "return (lacks)"},
+		{"two steps by two losses", "rental", "begin; return t=20s", two, excused},
+		{"two steps by a gap", "rental", "begin; return t=20s", []*statev1.StrayLoss{gap}, excused},
+		{"only once", "rental", "begin; pay t=5s; return t=20s; return t=30s", one, "return " + excused},
+		{"not a step after the next", "rental", "begin; pay t=20s; lend t=25s; return t=28s; return t=30s", one, "return (lacks)"},
+		{"not another action", "rental", "begin; close t=20s", []*statev1.StrayLoss{ofCharge}, "close (lacks)"},
+		{"not a later instance", "rental", "begin; close t=20s", []*statev1.StrayLoss{cutLine(1, 0, time.Second)}, "close"},
+		{"a sum", "rental", "begin; credit n=5 t=20s", one, "(lacks) (excused)"},
+		{"not a count that is too high", "rental", "begin; insure t=5s; insure t=30s", one, "once (lacks)"},
+		{"a deadline", "rental", "begin; pay t=5s; lend t=8s; wait", one, excused},
+		{"not a later deadline", "rental", "begin; pay t=25s; lend t=28s; wait", one, "back (lacks)"},
+	} {
+		for _, when := range []string{"before", "after"} {
+			t.Run(tt.name+", told "+when, func(t *testing.T) {
+				r := newRental(t, tt.file, feature.StrayLosses)
+				if when == "before" {
+					r.lose(tt.losses...)
+					r.outcome() // the losses must be in a snapshot
+				}
+				r.play(tt.script)
+				if when == "after" {
+					r.lose(tt.losses...)
+				}
+				if got := r.outcome(); got != tt.want {
+					t.Errorf("got %q, want %q", got, tt.want)
+				}
+			})
+		}
+	}
+}
+
+func TestALossWithoutAnInstanceNeedsItsLevel(t *testing.T) {
+	r := newRental(t, "rental", feature.StrayLosses-1)
+	r.play("begin; close t=20s")
+	r.lose(cutLine(1, 10*time.Second, 20*time.Second))
+	if got := r.outcome(); got != "close" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestManyLossesWithoutAnInstanceAreBounded(t *testing.T) {
+	r := newRental(t, "rental", feature.StrayLosses)
+	var losses []*statev1.StrayLoss
+	for i := range 3 * maxStrayLosses {
+		at := 2*time.Second + time.Duration(i)*time.Millisecond
+		losses = append(losses, cutLine(uint64(i+1), at, at+1))
+	}
+	r.lose(losses...)
+	r.play("begin; return t=20s; return t=30s; return t=40s")
+	r.lose(losses...)
+	view, _ := r.shard.Instance(rentalKey)
+	kept, taken := len(r.shard.strayLosses.of(rentalSpec)), len(view.MissingSteps())
+	if got := r.outcome(); got != "return return (lacks) (excused)" || kept != maxStrayLosses || taken != 1 {
+		t.Errorf("got %q, with %d losses in the shard and %d in the instance", got, kept, taken)
+	}
+}
+
+// The errand has the actions pay and close, which the rental has too.
+func TestStepsThatMayBeOfARefusedInstance(t *testing.T) {
+	rival := machine.SpecKey{Namespace: "default", Name: "errand", Version: 1}
+	for _, tt := range []struct {
+		name, script, writable string
+		want, before           string
+	}{
+		{"both pay", "pay t=10s; pay t=20s; lend t=30s", "", "(lacks) (excused)", "pay"},
+		{"a retry", "pay id=1 t=10s; pay id=1 t=10s", "", "(lacks)", ""},
+		{"a fault of the first alone", "insure t=10s; insure t=20s", "", "once (lacks)", "once"},
+		{"a sender of the first alone", "pay only=rental t=10s; pay only=rental t=20s", "", "pay (lacks)", "pay"},
+		{"a sender that may not write the first", "pay t=10s; pay t=20s", "errand", "pay", "pay"},
+	} {
+		for level, want := range map[uint32]string{feature.IDClashes: tt.want, feature.IDClashes - 1: tt.before} {
+			t.Run(fmt.Sprint(tt.name, " at ", level), func(t *testing.T) {
+				r := newRental(t, "rental", level)
+				r.apply(installFileAs(t, "errand", rival))
+				r.play("begin")
+				r.apply(initCommand(rentalKey, &statev1.InitInstance{Spec: rival.Name, SpecVersion: 1, Specs: strings.Fields(tt.writable)}))
+				r.play(tt.script)
+				if got := r.outcome(); got != want {
+					t.Errorf("got %q, want %q", got, want)
+				}
+				entries, _ := r.shard.Ledger("default", "")
+				for _, e := range entries {
+					if outcome, _ := e.Outcome(); outcome == ledger.Refused(typesv1.Reason_REASON_REQUEST_ID_REUSED) {
+						t.Error("a retry is refused")
+					}
+				}
+			})
+		}
+	}
+}
+
+func TestStepsOfAnInstanceThatNeverBeginsAreOneUncheckedEntry(t *testing.T) {
+	for level, want := range map[uint32]string{feature.LostIsUnchecked: "", feature.LostIsUnchecked - 1: "lost_step lost_step"} {
+		r := newRental(t, "rental", level)
+		r.play("lend id=1 after=__initialisation__; return id=2 after=__initialisation__; wait")
+		if got := r.outcome(); got != want {
+			t.Errorf("level %d: got %q, want %q", level, got, want)
+		}
+		entries, _ := r.shard.Ledger("default", "")
+		if level < feature.LostIsUnchecked {
+			continue
+		}
+		if len(entries) != 1 || ledger.Outcome(entries[0].Reason) != ledger.BeginningLost || entries[0].Count != 2 {
+			t.Errorf("the ledger has %v", entries)
+		}
+		if lost := r.shard.Lost(rentalKey, nil); len(lost) != 2 {
+			t.Errorf("the identifier shows the lost steps %v", lost)
+		}
+	}
+}
