@@ -192,7 +192,7 @@ func TestLostCommitsWithoutReplays(t *testing.T) {
 		"A begin; A pay; B pay; judge; A loses n=1":                             "(lacks) (excused)",
 		"A begin; B close; judge; A unread pay":                                 "(lacks) (excused)",
 		"B pay after=__initialisation__; A unread __initialisation__ pay; wait": "",
-		"B pay after=__initialisation__; A unread pay; wait":                    "lost_step",
+		"B pay after=__initialisation__; A unread pay; wait":                    "",
 	} {
 		r := newRelayed(t, "sealed")
 		r.play(script)

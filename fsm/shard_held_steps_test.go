@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -204,8 +205,11 @@ func (w *teams) endHolds() {
 // lostIn returns how many lost steps the list of deviations of a specification has.
 func (w *teams) lostIn(name string) (n uint64) {
 	entries, _ := w.s.Ledger("default", name)
-	for _, e := range slices.DeleteFunc(entries, onlyInAccounts) {
-		n += e.Count
+	for _, e := range entries {
+		outcome, _ := e.Outcome()
+		if e.Kind == ledger.Lost || slices.Contains(slices.Collect(maps.Values(lostOutcomes)), outcome) {
+			n += e.Count
+		}
 	}
 	return n
 }
@@ -404,7 +408,7 @@ func TestAForgottenSpecificationLeavesNoLostSteps(t *testing.T) {
 	for _, name := range []string{"order", "not-on-this-shard"} {
 		w := newTeams(t, feature.Newest)
 		w.Do(early("s", "pay", "never", name))
-		w.Do(early("other", "pay", "never", "loan"))
+		w.Do(early("other", "lend", "never", "loan"))
 		w.endHolds()
 		if n := w.lostIn(name); n != 1 {
 			t.Fatalf("%s has %d lost steps", name, n)
@@ -421,7 +425,7 @@ func TestAForgottenSpecificationLeavesNoLostSteps(t *testing.T) {
 // The caller has the grant writer:*/ghost, and no namespace has that specification.
 func TestLostStepsOfSpecificationsThatDoNotExistAreBounded(t *testing.T) {
 	const most = 5 * ledger.MaxNamed
-	w := newTeams(t, feature.Newest)
+	w := newTeams(t, feature.LostIsUnchecked-1) // from then on they count like refusals
 	lose := func(n int, where func(i int) (namespace, action string)) {
 		var steps, ends []*statev1.Command
 		for i := range n {

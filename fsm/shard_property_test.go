@@ -164,7 +164,8 @@ func (w *world) request() *statev1.Command {
 		spec := rapid.SampledFrom(w.specs).Draw(w.T, "spec")
 		return initCommand(key, &statev1.InitInstance{
 			Spec: spec.Name, SpecVersion: spec.Version, RequestId: w.requestID(), InitialState: rapid.SampledFrom([]string{"", "", "q"}).Draw(w.T, "initial"),
-			Meta: map[string]string{"k": "v", "l": ""},
+			Meta:  map[string]string{"k": "v", "l": ""},
+			Specs: []string{spec.Name}, // the reference knows no clash of ids
 		})
 	case kind == 2:
 		return deleteCommand(key, &statev1.DeleteInstance{RequestId: w.requestID(), Incarnation: incarnation})

@@ -75,7 +75,6 @@ var wrongs = []wrong{
 	{triage.RuleBroken, []typesv1.ReportKind{ledger.Broken}, takes("weigh", "new", client.WithData(map[string]string{"kilos": "31"})), "weigh,new,31"},
 	{triage.RuleOverdue, []typesv1.ReportKind{ledger.Overdue}, takes("book", "booked"), "book,booked,"},
 	{triage.Timeout, []typesv1.ReportKind{ledger.Timeout}, takes("park", "parked"), "park,parked,"},
-	{triage.Lost, []typesv1.ReportKind{ledger.Lost}, takes("sort", "", client.WithAfter("never")), ""},
 }
 
 // TestEveryKindOfReportHasItsRow makes whoever adds a kind of report decide how users learn of it.
@@ -84,6 +83,7 @@ func TestEveryKindOfReportHasItsRow(t *testing.T) {
 		typesv1.ReportKind_REPORT_KIND_UNSPECIFIED: "none", ledger.Unchecked: "a blind spot", typesv1.ReportKind_REPORT_KIND_WITHDRAWN: "it takes a finding back",
 		typesv1.ReportKind_REPORT_KIND_INITIALISED: "nothing is wrong", typesv1.ReportKind_REPORT_KIND_DELETED: "likewise",
 		typesv1.ReportKind_REPORT_KIND_PRUNED: "likewise", typesv1.ReportKind_REPORT_KIND_MODEL_MODE: "likewise",
+		ledger.Lost:     "its step counts as not checked",
 		ledger.Possible: "a line of its own among the blind spots; see TestCommandsShowPossibleDeviations",
 	}
 	for number := range typesv1.ReportKind_name {
@@ -95,7 +95,8 @@ func TestEveryKindOfReportHasItsRow(t *testing.T) {
 		}
 	}
 	for _, kind := range triage.Kinds() { // unlisted are steps too; see TestWhatFailsABuild
-		if kind != triage.Unlisted && !slices.ContainsFunc(wrongs, func(w wrong) bool { return w.kind == kind }) {
+		isOld := kind == triage.Lost // only earlier releases have stored it; see package golden
+		if kind != triage.Unlisted && !isOld && !slices.ContainsFunc(wrongs, func(w wrong) bool { return w.kind == kind }) {
 			t.Errorf("the kind %s needs a row in wrongs", kind)
 		}
 	}

@@ -109,7 +109,7 @@ func TestASkippedRecordMarksItsInstanceOnceAndInItsPlace(t *testing.T) {
 					s.has(strings.Fields(b.life)[0], b.marks, b.accused)
 				}
 			}
-			s.says("deviations", 0, "possible deviation", "!cannot tell which instances")
+			s.says("deviations", 0, "possible deviation")
 
 			s.maps(mendedStep + more)
 			s.says("ingest m.yaml", 1)

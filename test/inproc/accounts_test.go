@@ -330,11 +330,6 @@ func (b *bookkeeper) compare() {
 			listed += spot.Count
 		}
 	}
-	for _, d := range list.GetList() {
-		if d.Kind == triage.Lost {
-			listed += d.Count
-		}
-	}
 	if listed != unchecked || gaps != b.gaps {
 		b.t.Fatalf("the list has %d of %d unchecked records, and %d of %d gaps: %v", listed, unchecked, gaps, b.gaps, list.GetBlindSpots())
 	}

@@ -196,7 +196,7 @@ func impatientWalk() *typesv1.Specification {
 	return s
 }
 
-// Consequences count under their origin, unless that was accepted. Lost steps are notified, and times are event times.
+// Consequences count under their origin, unless that was accepted. Lost steps are notified as not checked, and times are event times.
 func TestMessagesBlameTheRightStep(t *testing.T) { inBubble(t, testMessagesBlameTheRightStep) }
 
 func testMessagesBlameTheRightStep(t *testing.T) {
@@ -229,14 +229,14 @@ func testMessagesBlameTheRightStep(t *testing.T) {
 		!m.Since.Equal(early) || !m.Last.Equal(late) || m.Instance != "a" {
 		t.Errorf("the origin has the message %+v", m)
 	}
-	for _, title := range []string{"walk: deviation bench --[nap]-> left", "walk: lost step toss", "Lost step without an instance: ping"} {
-		if m := got[title]; m.Count != 1 || m.Explanation == "" || len(got) != 5 {
-			t.Fatalf("want %q among five messages, got %+v", title, got)
-		}
+	if m := got["walk: deviation bench --[nap]-> left"]; m.Count != 1 || m.Explanation == "" {
+		t.Fatalf("want a message for nap, got %+v", got)
 	}
-	ofCause := func(e receivedEvent) bool { return strings.Contains(e.Data.Text, "that other steps named as causes") }
-	if !slices.ContainsFunc(hook.received(), ofCause) {
-		t.Errorf("no message names the missing cause: %+v", got)
+	for _, text := range []string{"that other steps named as causes", "lacked a state", "whose beginnings it lacks"} {
+		tells := func(e receivedEvent) bool { return e.Data.Kind == "not_checked" && strings.Contains(e.Data.Text, text) }
+		if !slices.ContainsFunc(hook.received(), tells) {
+			t.Errorf("no message says %q: %+v", text, got)
+		}
 	}
 }
 

@@ -183,7 +183,7 @@ func (l *ledger) checkNotifications(events []receivedEvent) {
 	n := l.totals()
 	all := n["forbidden"] + n["unclear"] + got["withdrawn"]
 	deviationsAgree := got["deviation"] <= all && all <= got["deviation"]+l.fixedByVersion && got["withdrawn"] <= excusedSteps
-	if !deviationsAgree || got["new"] != n["new"] || got["lost"] != n["lost"] {
+	if !deviationsAgree || got["new"] != n["new"] || got["lost"] != 0 {
 		l.failf("%s: the messages count %v, and the histories %v", l.spec, got, n)
 	}
 }

@@ -88,6 +88,10 @@ func (h *hearing) initialise() {
 
 func (h *hearing) deliver(st reference.Step) {
 	switch {
+	case h.losses[st.Number] == ofAnyInstance:
+		h.loseOfAnyInstance(st)
+	case h.losses[st.Number] == missingstep.IDClash:
+		h.deliverBesideRival(st)
 	case st.Action == reference.Look, st.AnyNumber:
 	case st.Action == reference.Adoption:
 		h.propose(api.StepCommand(&spexv1.TransitionRequest{

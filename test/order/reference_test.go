@@ -26,6 +26,7 @@ var (
 	scenesOfTables   = []scene{mistake, silence, race, race, race, raceInOneMilli, slowClock, clash}
 	scenesOfHoles    = []scene{mistake, mistake, mistake, silence, hole, hole, mistakeNearHole, race, clash}
 	scenesOfLosses   = []scene{mistake, mistake, mistake, silence, race, clash, hole, skippedRecord, restoreWithLoss, recovery, lostCause}
+	scenesOfStrays   = []scene{mistake, mistake, mistake, silence, clash, cutLine, cutLine, cutLineOfAnother}
 	scenesOfFaults   = []scene{mistake, mistake, mistake, silence, race, clash}
 	scenesOfOrders   = []scene{mistake, mistake, mistake, silence, race, clash, secondBeginning}
 	scenesOfCalls    = []scene{mistake, mistake, silence, stall, race, race, slowClock, clash}
@@ -55,6 +56,9 @@ var settings = []setting{
 	{name: "restored", lives: 4, steps: 40, scenesApart: 8, scenes: scenesOfFaults, once: &restoreWithLoss},
 	{name: "recovered", lives: 4, steps: 40, scenesApart: 8, scenes: scenesOfFaults, once: &recovery},
 	{name: "lost-cause", lives: 4, steps: 40, scenesApart: 8, scenes: scenesOfFaults, once: &lostCause},
+	{name: "cut-lines", lives: 8, steps: 40, scenesApart: 8, scenes: scenesOfStrays},
+	{name: "gap", lives: 4, steps: 40, scenesApart: 8, scenes: scenesOfFaults, once: &gapInTopic},
+	{name: "same-id", lives: 6, steps: 12, scenesApart: 6, scenes: scenesOfFaults, rival: true},
 	{name: "adopted", lives: 4, steps: 40, scenesApart: 8, scenes: scenesOfFaults, opening: adopt},
 	{name: "overtaken", lives: 4, steps: 20, scenesApart: 8, scenes: scenesOfFaults, opening: refuseOpening},
 	{name: "losses", lives: 8, steps: 50, scenesApart: 8, scenes: scenesOfLosses},

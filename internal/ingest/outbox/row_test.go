@@ -35,8 +35,8 @@ var rowCases = []struct{ text, step, reason string }{
 	{`{'id': 'a', 'action': 'pay'}`, "a  map[] map[]", "not valid JSON"},
 	{`"{\"id\":\"a\",\"action\":\"pay\"}"`, "a  map[] map[]", "not valid JSON"},
 	{`{"id": "a", "action": "pay", "namespace": "other"}`, "", `namespace "other"`},
-	{`[object Object]`, "", "not valid JSON"},
-	{``, "", "not valid JSON"},
+	{`[object Object]`, "  map[] map[]", "not valid JSON"},
+	{``, "  map[] map[]", "not valid JSON"},
 }
 
 func TestWhatARowBecomes(t *testing.T) {

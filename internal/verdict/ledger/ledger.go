@@ -203,7 +203,7 @@ func (l Ledger) Of(namespace, spec string) (list []*Entry) {
 func (l Ledger) RefusingNamespaces(except []string) []string {
 	isRefused := func(e *Entry) bool {
 		o, isOutcome := e.Outcome()
-		return e.Kind == Lost || isOutcome && o.IsRefusal()
+		return e.Kind == Lost || isOutcome && (o.IsRefusal() || o == BeginningLost)
 	}
 	return slices.DeleteFunc(l.namespaces(), func(name string) bool {
 		return slices.Contains(except, name) || !slices.ContainsFunc(l.Of(name, ""), isRefused)

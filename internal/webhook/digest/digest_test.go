@@ -277,26 +277,11 @@ func TestFloodsLeaveRoomForAnotherSpecification(t *testing.T) {
 			r := deviation(l.now, fmt.Sprint(padding, i), fmt.Sprint(padding, i))
 			r.Spec, r.Explanation = fmt.Sprint("s", i/50), padding+padding
 			l.take(r)
-			r.Kind, r.LossReason, r.Namespace, r.Spec = typesv1.ReportKind_REPORT_KIND_LOST_STEP, typesv1.LossReason_LOSS_REASON_NO_INSTANCE, fmt.Sprint("n", i), ""
-			l.take(r)
 		}
 		l.deliver()
 		l.take(deviation(l.now, "a", "ship"))
 		l.want("a later bug", "deviation ship 0+1 of 1")
 	}
-}
-
-func TestLostSteps(t *testing.T) {
-	l := newLab(t, Rules{Every: time.Hour, Specs: []string{"order"}})
-	r := deviation(l.now, "a", "ship")
-	r.Kind, r.Spec, r.Conformance = typesv1.ReportKind_REPORT_KIND_LOST_STEP, "", ""
-	if l.Take(r, l.now) {
-		t.Error("the state has a kind of topic that older nodes do not know")
-	}
-	r.LossReason = typesv1.LossReason_LOSS_REASON_NO_INSTANCE
-	l.take(r)
-	l.take(r)
-	l.want("two steps of one identifier", "lost ship 0+2 of 1")
 }
 
 // A step has up to three reports, and the sender may change between any two of them.
