@@ -91,7 +91,7 @@ func lostStepSession(s session) {
 	s.says("instance transition s1 ask --request-id question", 0)
 	s.says("instance get s1", 0, `timeout in state "filed"`, "are lost", "Send it again with its state")
 	s.says("instance get s1 --history 1 -o json", 0, `"reason": "state_needed"`)
-	s.says("deviations --spec slow", 0, "were refused", "lacked a state", "!is lost")
+	s.says("deviations --spec slow", 0, "were refused: invalid argument", "!is lost")
 	s.says("instance list --where 'lost == 1'", 0, "1 step lost")
 	s.says("watch --spec slow --from oldest --kind lost_step --limit 1", 0, `s1 held step "reply" is lost`, "names no state", "!no instance")
 }

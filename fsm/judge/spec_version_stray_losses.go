@@ -74,19 +74,24 @@ func (p strayPlace) readRange() (first, last uint64, ok bool) {
 		return 0, 0, false
 	}
 	own := all[0]
-	return own.Read.GetFirst(), own.Major, own.Global && own.Read.GetOpened() && own.Source == p.loss.Position.GetSource()
+	return own.Read.GetFirst(), own.Major, own.Global && own.Read.GetOpened() && p.liesIn(own.Source)
+}
+
+// liesIn reports whether the loss has a known place in a source.
+func (p strayPlace) liesIn(source string) bool {
+	return p.loss.Position.GetGlobal() && p.loss.Position.Source == source
 }
 
 // arrivesAfter reports whether the record that has just arrived lies after the loss in the same source.
 func (p strayPlace) arrivesAfter() bool {
 	at := p.arrival.Position
-	return at.GetGlobal() && at.GetSource() == p.loss.Position.GetSource() && at.GetMajor() > p.loss.Position.GetMajor()
+	return at.GetGlobal() && p.liesIn(at.Source) && at.Major >= p.loss.Position.GetMajor()
 }
 
 // isBeforeBeginning reports whether the instance has begun, or was adopted, after the loss.
 func (p strayPlace) isBeforeBeginning() bool {
 	if first, _, ok := p.readRange(); ok {
-		return first > p.loss.Position.GetMajor()
+		return first >= p.loss.Position.GetMajor()
 	}
 	if p.rec.Positions == nil && p.arrival.SeqBefore == 0 && p.arrivesAfter() {
 		return true
@@ -101,7 +106,7 @@ func (p strayPlace) isBeforeBeginning() bool {
 func (p strayPlace) locate(m *statev1.MissingStep) {
 	in := p.rec.Live
 	_, last, ok := p.readRange()
-	sameSource := p.arrival.Position == nil || p.arrival.Position.GetSource() == p.loss.Position.GetSource()
+	sameSource := p.arrival.Position == nil || p.liesIn(p.arrival.Position.Source)
 	m.Seq = in.Seq
 	if ok && sameSource && last < p.loss.Position.GetMajor() {
 		if p.arrivesAfter() {

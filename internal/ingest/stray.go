@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,17 +40,20 @@ type strayLosses struct {
 	// telling is held while losses are on their way, so that no step overtakes them.
 	telling sync.Mutex
 
-	mu      sync.Mutex // guards the fields below
+	mu sync.Mutex // guards the fields below
+	// streams has the files or partitions by their names for people, and latest the one that had the last step, or nil.
 	streams map[string]*streamLosses
+	latest  *streamLosses
 	// untold has the losses that Spex lacks, and untimed one that must wait for the earlier steps, or nil.
 	untold  []*spexv1.MissingStep
 	untimed *spexv1.MissingStep
 	lastGap time.Time
 }
 
-// streamLosses has the time of the last record of a stream that had a step, and the losses since.
+// streamLosses has the time of the last record of a stream that had a step, the position after it, and the losses since.
 type streamLosses struct {
 	last *timestamppb.Timestamp
+	next source.Position
 	// hasNoTimes is set if that record had no time.
 	hasNoTimes bool
 	// open is nil unless something was lost. isTold is set if Spex has heard of all of that.
@@ -87,16 +91,23 @@ func (s *strayLosses) skip(r *source.Record, readable []*spexv1.TransitionReques
 	if s == nil {
 		return
 	}
-	loss := &spexv1.MissingStep{Reason: missingstep.Skipped, Specs: s.p.Mapping.Specs(), Count: 1, RequestId: r.Place.String(), Again: s.p.readings.again}
+	name := cmp.Or(fingerprintOf(r), fingerprint(s.p.number).with(r.Place)) // the first is the same in each run
+	loss := &spexv1.MissingStep{Reason: missingstep.Skipped, Specs: s.p.Mapping.Specs(), Count: 1, RequestId: fmt.Sprint(name), Again: s.p.readings.again}
 	if len(readable) == 1 {
 		loss.Specs, loss.Action = []string{readable[0].Spec}, readable[0].Action
 	}
-	if r.Position.Stream != "" && s.p.Export == nil { // an Export changes the order of the records
-		loss.Position = &typesv1.Position{Source: s.p.Mapping.SourceOf(r.Position.Stream), Major: r.Position.Offset, Global: true}
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.loseLocked(s.streamLocked(r.Position.Stream), loss)
+	stream := s.streamLocked(r.Place.Prefix)
+	loss.Position = s.positionAt(stream.next)
+	s.loseLocked(stream, loss)
+}
+
+// positionAt returns the position of a loss that lies just before a place in its stream, which may be unknown. A bad line has no position
+// of its own.
+func (s *strayLosses) positionAt(at source.Position) *typesv1.Position {
+	isKnown := at.Stream != "" && s.p.Export == nil // an Export changes the order of the records
+	return &typesv1.Position{Source: s.p.Mapping.SourceOf(at.Stream), Major: at.Offset, Global: isKnown}
 }
 
 // gap notes that any number of records are lost, in any stream.
@@ -155,7 +166,7 @@ func (s *strayLosses) oweLocked(loss *spexv1.MissingStep) {
 		return
 	}
 	both := s.joined(s.untold[maxUntold-1], loss)
-	both.Position = nil // it lies in several places
+	both.Position = s.positionAt(source.Position{}) // it lies in several places
 	s.untold[maxUntold-1] = both
 }
 
@@ -167,15 +178,19 @@ func (s *strayLosses) saw(r *source.Record, requests []*spexv1.TransitionRequest
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	stream, at := s.streamLocked(r.Position.Stream), steps[0].EventTime
+	stream, at := s.streamLocked(r.Place.Prefix), steps[0].EventTime
 	if loss := stream.open; loss != nil {
 		loss.Until = at
+		if loss.Position != nil {
+			loss.Position = s.positionAt(r.Position)
+		}
 		if at != nil && loss.EventTime.AsTime().After(at.AsTime()) { // neither record is known to be on its side of the loss
 			loss.EventTime, loss.Until = timestamppb.New(at.AsTime().Add(-1)), timestamppb.New(loss.EventTime.AsTime().Add(1))
 		}
 		s.oweLocked(loss)
 	}
-	*stream = streamLosses{last: at, hasNoTimes: at == nil}
+	next := source.Position{Stream: r.Position.Stream, Offset: r.Position.Offset + 1}
+	*stream, s.latest = streamLosses{last: at, next: next, hasNoTimes: at == nil}, stream
 }
 
 // dateUntimed tells Spex of a loss among records without times, after all earlier steps and before any later one.
@@ -209,7 +224,8 @@ func (s *strayLosses) tellAll(ctx context.Context) error {
 		s.streamLocked("")
 	}
 	for _, stream := range s.streams {
-		if stream.open != nil && !stream.isTold {
+		mayHaveEnded := stream.open.GetReason() == missingstep.Gap && s.latest != nil && stream != s.latest // as an old file has
+		if stream.open != nil && !stream.isTold && !mayHaveEnded {
 			loss := proto.CloneOf(stream.open)
 			loss.Until, stream.isTold = timestamppb.Now(), true
 			s.oweLocked(loss)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/testkit/reference"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -85,7 +86,8 @@ var gapInTopic = scene{"a gap in a topic", func(l *life) bool {
 	return true
 }}
 
-// loseOfAnyInstance tells all shards of a hole without its instance. A gap ends with st, and has the unseen steps before it.
+// loseOfAnyInstance counts a bad record, and tells all shards of a hole without its instance.
+// A gap ends with st, and has the unseen steps before it.
 func (h *hearing) loseOfAnyInstance(st reference.Step) {
 	at := h.start.Add(st.Time).UnixNano()
 	loss := &statev1.StrayLoss{Id: uint64(st.Number), Reason: missingstep.Skipped, From: at, Until: at, Steps: 1}
@@ -93,6 +95,10 @@ func (h *hearing) loseOfAnyInstance(st reference.Step) {
 		loss.Reason, loss.Steps, loss.From = missingstep.Gap, 0, h.start.Add(first.Time).UnixNano()
 	}
 	losses := &statev1.StrayLosses{Namespace: namespace, Spec: h.specification.Name, List: []*statev1.StrayLoss{loss}}
+	counted := &statev1.CountedRecords{
+		Namespace: namespace, Spec: losses.Spec, Reporter: ledger.Source("log"), Outcome: int32(ledger.BadRecord), Run: &statev1.RunCount{Run: loss.Id, Count: 1},
+	}
+	h.propose(&statev1.Command{Kind: &statev1.Command_CountRecords{CountRecords: &statev1.CountRecords{Counts: []*statev1.CountedRecords{counted}}}})
 	m := h.machines
 	for _, g := range m.groups {
 		m.value(m.propose(g, &statev1.Command{Kind: &statev1.Command_RecordStrayLosses{RecordStrayLosses: losses}})[0])
@@ -101,6 +107,8 @@ func (h *hearing) loseOfAnyInstance(st reference.Step) {
 		}
 	}
 }
+
+const rivalName = "rival"
 
 // shareID lets another specification, which has one of the actions, begin an instance with the same id. Each step with that action may
 // then be of either instance, so it is a hole.
@@ -116,12 +124,11 @@ func (l *life) shareID() {
 
 // deliverBesideRival sends a step as it is, after the beginning of an instance with the same id whose specification has its action.
 func (h *hearing) deliverBesideRival(st reference.Step) {
-	const name = "rival"
 	m, g := h.machines, h.machines.groupOf(lifeID)
-	if m.newest[name].Version == 0 {
-		m.apply(&typesv1.Specification{Name: name, InitialState: "a", Transitions: []*typesv1.Transition{{From: "a", Action: st.Action, To: "a"}}})
+	if m.newest[rivalName].Version == 0 {
+		m.apply(&typesv1.Specification{Name: rivalName, InitialState: "a", Transitions: []*typesv1.Transition{{From: "a", Action: st.Action, To: "a"}}})
 	}
-	beginning := &statev1.InitInstance{Key: &statev1.Key{Namespace: namespace, Id: lifeID}, Spec: name, SpecVersion: m.install(g, name).Version}
+	beginning := &statev1.InitInstance{Key: &statev1.Key{Namespace: namespace, Id: lifeID}, Spec: rivalName, SpecVersion: m.install(g, rivalName).Version}
 	if m.propose(g, &statev1.Command{Kind: &statev1.Command_InitInstance{InitInstance: beginning}})[0].Err == nil {
 		m.Fatal("two instances have one id")
 	}

@@ -74,12 +74,13 @@ func (l *life) isMissing(st reference.Step) bool { return st.Hole && !l.isBefore
 // do that for the possible deviations.
 func (c *comparison) checkEntries() {
 	hasCause := map[string]bool{
-		"adoption":   c.has(reference.Adoption),
-		"unseen":     slices.ContainsFunc(c.Steps, c.isMissing),
-		"restored":   c.has(reference.Restore) || c.has(reference.Recovery),
-		"cause_lost": slices.ContainsFunc(c.Steps, func(st reference.Step) bool { return c.step(st.Cause).Hole }),
-		"no_steps":   !slices.ContainsFunc(c.Steps, func(st reference.Step) bool { return st.Process != "" && !st.Hole }),
-		"refused":    slices.Contains(slices.Collect(maps.Values(c.losses)), missingstep.Refused),
+		"adoption":    c.has(reference.Adoption),
+		"unseen":      slices.ContainsFunc(c.Steps, c.isMissing),
+		"restored":    c.has(reference.Restore) || c.has(reference.Recovery),
+		"cause_lost":  slices.ContainsFunc(c.Steps, func(st reference.Step) bool { return c.step(st.Cause).Hole }),
+		"no_steps":    !slices.ContainsFunc(c.Steps, func(st reference.Step) bool { return st.Process != "" && !st.Hole }),
+		"refused":     slices.Contains(slices.Collect(maps.Values(c.losses)), missingstep.Refused) || c.rival,
+		"source_lost": slices.Contains(slices.Collect(maps.Values(c.losses)), ofAnyInstance),
 	}
 	isCorrect := len(c.plain) == 0 && c.countHoles() == 0
 	if isCorrect && len(c.got.listed) == 0 {
@@ -88,7 +89,7 @@ func (c *comparison) checkEntries() {
 	for _, b := range c.got.listed {
 		switch kind := b.GetKind(); {
 		case b.GetPossible() != nil, kind == "rule_unchecked":
-		case b.GetReason() == "instance_identifier_already_in_use" && c.rival: // once for each of the two specifications
+		case b.GetSpec() == rivalName: // its beginning is refused, so it has no steps
 		case kind == "rule_never_ran": // this is about the specification, and a short life leaves out some actions
 		case !hasCause[kind]:
 			c.fail("%s is listed without a cause, or twice", kind)
@@ -135,7 +136,7 @@ func (c *comparison) checkOpenPasses() {
 		}
 	}
 	if f, isOpen := c.Overturned(c.isMissing); isOpen {
-		if !c.lists("unseen", "restored", "cause_lost", "refused", "lacks_step", "rule_unchecked") {
+		if !c.lists("unseen", "restored", "cause_lost", "refused", "lacks_step", "rule_unchecked", "source_lost") {
 			c.fail("%v depends on a hole, but nothing is listed for that", f)
 		}
 		if len(c.want.Doubts) == 0 {

@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -73,10 +74,7 @@ func strayLossOf(m *spexv1.MissingStep, now time.Time) *statev1.StrayLoss {
 	if loss.Until != 0 {
 		loss.From = min(loss.From, loss.Until)
 	}
-	name := fmt.Sprintln(loss.Reason, m.RequestId, m.Action, nanosOf(m.EventTime))
-	if m.Position != nil { // the times of a record's neighbours depend on where a run began
-		name = fmt.Sprintln(loss.Reason, m.Position.Source, m.Position.Major, m.Position.Minor)
-	}
+	name := cmp.Or(m.RequestId, fmt.Sprintln(m.Action, nanosOf(m.EventTime)))
 	loss.Id = max(xxhash.Sum64String(name), 1)
 	return loss
 }

@@ -20,7 +20,6 @@ func TestOnlyACorrectInstanceReadsAsOK(t *testing.T) {
 		{&spexv1.Instance{OverdueRules: []string{"soon"}, Expected: []*spexv1.Expectation{{Rule: "soon", Overdue: true}}}, "ok, but overdue", true},
 		{&spexv1.Instance{OverdueRules: []string{"soon"}}, "ok, but was late", false},
 		{&spexv1.Instance{BrokenRules: []string{"once"}}, "ok, but broke a rule", false},
-		{&spexv1.Instance{Lost: 1}, "ok, but lost a step", false},
 	} {
 		tc.instance.Conformance = "ok"
 		i := InstanceToJSON(tc.instance)

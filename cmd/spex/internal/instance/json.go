@@ -244,8 +244,6 @@ func (i InstanceJSON) conformanceCell() cli.Cell {
 		but = "overdue"
 	case len(i.OverdueRules) > 0:
 		but = "was late"
-	case i.Lost > 0:
-		but = "lost a step"
 	}
 	cell := view.ConformanceCell(i.Conformance)
 	switch {
