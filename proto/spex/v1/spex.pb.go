@@ -2023,7 +2023,8 @@ type MissingStep struct {
 	Count uint32 `protobuf:"varint,10,opt,name=count,proto3" json:"count,omitempty"`
 	// If set, the steps happened between event_time, which may be unknown, and this time.
 	Until *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`
-	// For a record of a source: its position, and spex.types.v1.Reading.again.
+	// For a record of a source: the position that it lies just before, which is not global if only the source is known, and
+	// spex.types.v1.Reading.again.
 	Position      *v1.Position `protobuf:"bytes,12,opt,name=position,proto3" json:"position,omitempty"`
 	Again         int64        `protobuf:"varint,13,opt,name=again,proto3" json:"again,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -1563,7 +1563,8 @@ type StrayLoss struct {
 	// The most steps that are lost; 0 means any number.
 	Steps    uint32 `protobuf:"varint,6,opt,name=steps,proto3" json:"steps,omitempty"`
 	MayLower bool   `protobuf:"varint,7,opt,name=may_lower,json=mayLower,proto3" json:"may_lower,omitempty"`
-	// For a record of a source: its position, and spex.types.v1.Reading.again.
+	// For a record of a source: the position that it lies just before, which is not global if only the source is known, and
+	// spex.types.v1.Reading.again.
 	Position      *v1.Position `protobuf:"bytes,8,opt,name=position,proto3" json:"position,omitempty"`
 	Again         int64        `protobuf:"varint,9,opt,name=again,proto3" json:"again,omitempty"`
 	unknownFields protoimpl.UnknownFields
