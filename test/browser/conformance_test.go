@@ -40,7 +40,7 @@ func TestConformance(t *testing.T) {
 	shows("#/instances/o-2", "pay → declined", "Timed out")
 	do("a timeout is not ok", chromedp.WaitVisible(".headline.violates"))
 	shows("#/instances", "forbidden", "1 step lost")
-	shows("#/", `held step "pay" is lost`, `timeout in state "cart"`, "then 1 forbidden step", "Jun 2021")
+	shows("#/", "were refused", `timeout in state "cart"`, "then 1 forbidden step", "Jun 2021")
 	shows("#/specifications/order/deviation?version=1&from=cart&action=pay&to=payd", "payd → ship → sent")
 	shows("#/specifications/order", "never taken")
 	holds(t, ctx, "the legend has nothing of learned models", `!document.querySelector('.legend').textContent.includes('unclear')`)

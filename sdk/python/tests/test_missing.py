@@ -151,6 +151,8 @@ class MissingTest(unittest.TestCase):
         self.assertTrue(spex.flush(60))
         sent = [f"{item['id']}:{item['action']}" for item in taken if "id" in item]
         self.assertEqual(sent, ["a:pay", "c:", "d:", "d:", "d:ship"])
+        without_id = [sorted(item) for item in taken if "id" not in item and "event_time" in item]
+        self.assertEqual(without_id, [["event_time"]])  # it stands for b
 
     def test_a_name_is_on_disk_at_once_and_apart_from_the_steps(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
