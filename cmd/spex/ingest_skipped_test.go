@@ -159,7 +159,8 @@ func TestABadRecordWithoutAnInstanceExcusesOneStepAtItsPlace(t *testing.T) {
 		excused         []string
 	}{
 		{"a cut line", timed, `{"id": "a", "did": "ret`, 60, []string{"a", "b"}},
-		{"in one second", timed, `{"id": "a", "did": "ret`, 0, []string{"a", "b"}},
+		// The lost step may also follow later steps that have its time.
+		{"in one second", timed, `{"id": "a", "did": "ret`, 0, []string{"a", "b", "x2", "x3"}},
 		{"without times", untimed, `{"id": "a", "did": "ret`, 0, []string{"a", "b"}},
 		{"another action", timed, `{"did": "renew", "at": 1433116800, "first": false}`, 60, nil},
 	} {
