@@ -19,6 +19,7 @@ import (
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
@@ -100,7 +101,10 @@ func (w *tills) begin(id string, steps ...string) {
 	}
 }
 
-// command makes a step of "ACTION[>STATE] [N [K]]".
+// oneThread is the stamp of steps that are taken in turn.
+var oneThread = string(provenance.OfProcess(nil, provenance.InThread("test", "1"), "", nil))
+
+// command makes a step of "ACTION[>STATE] [N [K]]". One thread takes them all.
 func (w *tills) command(id, text string) *statev1.Command {
 	words, data := strings.Fields(text), map[string]string{}
 	for i, v := range words[1:] {
@@ -108,7 +112,8 @@ func (w *tills) command(id, text string) *statev1.Command {
 	}
 	action, to, _ := strings.Cut(words[0], ">")
 	w.requests++
-	return stepCommand(machine.Key{Namespace: "default", ID: id}, action, to, &statev1.Step{RequestId: machinetest.Numbered("r", w.requests), Data: string(rules.DataOf(data))})
+	step := &statev1.Step{RequestId: machinetest.Numbered("r", w.requests), Data: string(rules.DataOf(data)), Stamp: oneThread}
+	return stepCommand(machine.Key{Namespace: "default", ID: id}, action, to, step)
 }
 
 func (w *tills) step(id, text string) *StepResult { return w.Do(w.command(id, text)).(*StepResult) }

@@ -631,23 +631,25 @@ func TestAnEarlierGapInAPieceIsStillNamed(t *testing.T) {
 
 func TestARecordIsCutWhenItIsWrittenAfterTheUpgrade(t *testing.T) {
 	a := newAccount(t, feature.Pieces-1)
-	expect := func(when string, format byte) {
+	expect := func(when string, format byte, hasPieces bool) {
 		t.Helper()
 		stored := mustOpen(t, a.store, 0).records.StoreMetadata
-		if got := stored.Pair().Value[0]; got != format || (len(a.segments()) > 0) != (format == recordstore.StoreFormat) {
+		if got := stored.Pair().Value[0]; got != format || (len(a.segments()) > 0) != hasPieces {
 			t.Errorf("%s, the store has format %d and %d pieces", when, got, len(a.segments()))
 		}
 	}
 	a.grow(200, deposit)
-	expect("before the upgrade", recordstore.FormatWithoutSegments)
+	expect("before the upgrade", recordstore.FormatWithoutSegments, false)
 	a.turns--
 	a.grow(1, "upgrade; "+deposit)
-	expect("after a retry", recordstore.FormatWithoutSegments)
+	expect("after a retry", recordstore.StoreFormat, false)
 	a.grow(1, deposit)
-	expect("after a step", recordstore.StoreFormat)
-	a = newAccount(t, feature.Newest)
+	expect("after a step", recordstore.StoreFormat, true)
+	a = newAccount(t, feature.ArrivalTimes-1)
 	a.grow(recordstore.DefaultLimits.Segments.MaxUncut-2, deposit)
-	expect("with a short instance", recordstore.FormatWithoutSegments)
+	expect("with a short instance", recordstore.FormatWithoutSegments, false)
+	a.grow(200, deposit)
+	expect("with a long instance", recordstore.FormatWithSegments, true)
 }
 
 func TestPiecesEndWithTheirSteps(t *testing.T) {

@@ -126,7 +126,7 @@ func countRecordedCases(t *testing.T, tp tape.Tape, steps map[string]int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s.records.HasSegments {
+		if s.records.Format == recordstore.FormatWithSegments {
 			if _, sum, err := s.StateHash(); err != nil || !bytes.HasPrefix(sum[:], e.State) {
 				t.Fatalf("with pieces, entry %d of the test %s leads to another state than in the release: %v", e.Index, tp.Test, err)
 			}

@@ -451,6 +451,9 @@ func observerLine(a args, m *Shard) *statev1.Command {
 			o.Position, version.Global = version, false
 		}
 		c := &statev1.Step{RequestId: a.ID(), After: a.After(), Specs: strings.Fields(a.Value("only")), Observation: o}
+		if o.Position == nil {
+			c.Stamp = oneThread
+		}
 		addRows(a, o)
 		if n := a.Value("n"); n != "" {
 			c.Data = string(rules.DataOf(map[string]string{"n": n}))
@@ -543,6 +546,7 @@ func observedText(effect typesv1.Effect, kind typesv1.StepKind, o judge.Outcome,
 // beginning of the scenario, and `db=1` makes it the time of a commit in that database, unless `commit=3s` gives that. `doubt=20s`
 // is the doubt about the time, and `by=a pid=1` the replica and its process, and `v=1` the version of a row. A process has one thread,
 // unless `thread=2` names another one, or `thread=none` none. `service=shop` names the service.
+// A step with `seq=3` asks for that sequence number, so it keeps its place, and its arrival is not its time.
 // With `missing=refused`, the shard only hears that the step is missing, and with `time=unknown` that its time is unreadable.
 // `record=bad` stands for a record of a source that ingest could not map. `log=plain` is a record of a file, `log=whole` one of
 // a whole history, and `log=ahead` one that was read while another file was behind.
@@ -573,6 +577,9 @@ func timedLine(a args, m *Shard) *statev1.Command {
 	}
 	if step := cmd.GetStep(); step != nil {
 		step.EventTime, step.DoubtMillis = at, doubt
+		if a.Value("seq") != "" {
+			step.ExpectedSeq = a.Number("seq")
+		}
 		if a.Value("v") != "" {
 			step.Version = new(a.Number("v"))
 		}

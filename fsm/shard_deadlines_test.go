@@ -446,7 +446,10 @@ func (w *tills) mark(source string, until time.Time) {
 func waitingTill(t *testing.T, limit string, opened time.Duration, sourced bool) (w *tills, at time.Time) {
 	w = newTills(t, byName+limit)
 	at = w.Now.Add(opened)
-	w.begin("a", "lock")
+	w.begin("a")
+	lock := w.command("a", "lock")
+	lock.GetStep().ExpectedSeq = 2 // so it stays before the next step, whatever time that has
+	w.Do(lock)
 	w.stepAt("a", "unlock", at, sourced)
 	return w, at
 }

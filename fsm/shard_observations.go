@@ -242,7 +242,7 @@ func effectOf(res machine.Result) judge.ObservationEffect {
 func (s *Shard) observe(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) machine.Result {
 	o, in := c.GetObservation(), rec.Instance()
 	s.missingSteps().updateSkippedEntries(rec, c)
-	s.dateTypedStep(key, rec, c, &req)
+	s.dateByArrival(key, rec, c, &req)
 	req.EventTime = s.judge.EffectiveEventTime(in, req.EventTime, o.GetReading().GetFallbackTime())
 	if o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC {
 		req.SourceInfo = o.GetReading()

@@ -27,7 +27,11 @@ import (
 
 // seen is an observation of a state.
 func seen(id, state string, o *statev1.Observation) *statev1.Command {
-	return stepCommand(machine.Key{Namespace: "default", ID: id}, "", state, &statev1.Step{Observation: o})
+	step := &statev1.Step{Observation: o}
+	if o.GetPosition() == nil {
+		step.Stamp = oneThread
+	}
+	return stepCommand(machine.Key{Namespace: "default", ID: id}, "", state, step)
 }
 
 func TestSourcesAreBounded(t *testing.T) {
@@ -745,7 +749,13 @@ func TestAnImpossibleTimeIsRemembered(t *testing.T) {
 }
 
 func TestAServiceWithoutEventTimesBesideASource(t *testing.T) {
-	w := newTills(t, tillSold)
+	// The records are merged with the steps, and the one without a twin shows that the till was sold while it was open.
+	playServiceBesideSource(t, feature.ArrivalTimes, "EFFECT_UNSPECIFIED", "EFFECT_UNSPECIFIED", "fetched forbidden")
+	playServiceBesideSource(t, feature.ArrivalTimes-1, "EFFECT_UNCHANGED", "EFFECT_OUT_OF_ORDER", "fetched ok")
+}
+
+func playServiceBesideSource(t *testing.T, level uint32, ofTwin, ofOther, instance string) {
+	w := newTillsAt(t, level, tillSold)
 	record := func(id, state string, mode statev1.Observation_Mode, at time.Time) typesv1.Effect {
 		w.requests++
 		cmd := seen(id, state, &statev1.Observation{
@@ -757,10 +767,11 @@ func TestAServiceWithoutEventTimesBesideASource(t *testing.T) {
 	w.begin("a", "lock", "sell")
 	w.wait(time.Minute)
 	w.step("a", "fetch")
-	w.want("the beginning", record("a", "open", statev1.Observation_MODE_BEGINS, base), "EFFECT_UNCHANGED")
-	w.want("a twin", record("a", "locked", statev1.Observation_MODE_ADOPT, base), "EFFECT_UNCHANGED")
-	w.want("no twin", record("a", "open", statev1.Observation_MODE_ADOPT, base), "EFFECT_OUT_OF_ORDER")
-	w.want("the instance", w.view("a").State+" "+w.view("a").Conformance, "fetched ok")
+	w.want("the beginning", record("a", "open", statev1.Observation_MODE_BEGINS, base), ofTwin)
+	w.want("a twin", record("a", "locked", statev1.Observation_MODE_ADOPT, base), ofTwin)
+	w.want("steps", w.view("a").Seq, "4")
+	w.want("no twin", record("a", "open", statev1.Observation_MODE_ADOPT, base), ofOther)
+	w.want("the instance", w.view("a").State+" "+w.view("a").Conformance, instance)
 
 	w.begin("b")
 	record("b", "locked", statev1.Observation_MODE_ADOPT, w.Now)

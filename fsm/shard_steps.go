@@ -97,7 +97,7 @@ func (s *Shard) takeStep(key machine.Key, rec *judge.InstanceRecord, c *statev1.
 	if s.missingSteps().mayBeOfRival(rec, c) {
 		return s.missingSteps().skipStepOfRival(rec, c, req)
 	}
-	s.dateTypedStep(key, rec, c, &req)
+	s.dateByArrival(key, rec, c, &req)
 	pipeline := s.pipelineFor(rec, s.judge.Spec(rec.Live.Spec), c)
 	res := pipeline.take(&req)
 	if rec.Positions != nil && res.Err == nil && !pipeline.omits.sharing {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -90,6 +91,9 @@ func (p *stepPipeline) findInsertionPoint(req *judge.StepRequest) (at insertionP
 // without evidence goes to the end, unless a stored step tells of the same event.
 func (p *stepPipeline) insertionByEvidence(req *judge.StepRequest) (at insertionPoint) {
 	at.kind, at.evidence = atEnd, req.OrderEvidence
+	if req.DatedAt != 0 && req.HasFlag(judge.NewestSoFar) { // see plainEvidence
+		return at
+	}
 	at.sameEvent, at.untimed = p.compareWithUntimed(req)
 	if at.sameEvent.seq != 0 {
 		at.kind = besideSameEvent
@@ -203,7 +207,7 @@ type overtakenByUntimedStep struct{ overtaken, beyondTolerance bool }
 // record, whether steps without an event time have arrived since the record's event. Both results are zero for any other request.
 func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEventStep, by overtakenByUntimedStep) {
 	rec, in, version := p.rec, p.in, p.version
-	ofService := !req.Sourced && req.EventTime == 0 && rec.Positions != nil
+	ofService := !req.Sourced && cmp.Or(req.EventTime, req.DatedAt) == 0 && rec.Positions != nil
 	ofRecord := req.Sourced && req.EventTime != 0 && rec.SharedWithService()
 	if !ofService && !ofRecord {
 		return found, by
@@ -281,7 +285,7 @@ func (p *stepPipeline) missingStepFor(req *judge.StepRequest) *judge.ArrivedMiss
 		like = &statev1.MissingStep{Request: unnamedRequestHash(c.GetRequestId())}
 		i = in.Missing.Find(like)
 	}
-	if i < 0 {
+	if i < 0 || p.isOtherCall(in.Missing[i], like) {
 		return nil
 	}
 	late := in.Missing[i].Reason == missingstep.Cause || in.History.Has(in.Latest()) && req.Precedes(in.History.At(in.Latest()))
@@ -417,6 +421,9 @@ func (p *stepPipeline) gatherEvidence(req *judge.StepRequest) judge.OrderEvidenc
 	if !p.judge.UsesOrderEvidence(p.version) || p.in.Rules.GetEventClock() {
 		return judge.OrderEvidence{}
 	}
+	if e, ok := p.plainEvidence(req); ok {
+		return e
+	}
 	e := judge.EvidenceOf(p.cmd, req, p.entry.Now)
 	if !e.HasFlag(judge.Movable) || p.omits.misdating {
 		return e
@@ -434,10 +441,10 @@ func (p *stepPipeline) gatherEvidence(req *judge.StepRequest) judge.OrderEvidenc
 // one. Until those have come, its only bound is the time at which it was reported as missing, which may be long after it happened if its
 // sender has a backlog.
 func (p *stepPipeline) fitMissingStepsToVersions(req *judge.StepRequest) {
-	if p.entry.Level < feature.OneStep || p.cmd.Version == nil || req.EventTime == 0 {
+	in, at := p.in, min(cmp.Or(req.EventTime, req.DatedAt), req.Arrived)
+	if p.entry.Level < feature.OneStep || p.cmd.Version == nil || at == 0 {
 		return
 	}
-	in, at := p.in, min(req.EventTime, req.Arrived)
 	for i, m := range in.Missing {
 		until := m.Until
 		switch {

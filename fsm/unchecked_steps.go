@@ -57,7 +57,7 @@ var uncheckedTexts = map[ledger.Outcome]string{
 // last step of its instance with a time that cannot be true. unplaced is set if a step of the instance came too late to get its rank.
 func doubtAboutTime(st *judge.Step, seq, impossible uint64, unplaced bool) string {
 	switch {
-	case seq == impossible, seq < impossible && (st.Extra.GetMisdated() || st.EventTime > st.Time+rules.Skew):
+	case seq == impossible, seq < impossible && (st.Extra.GetMisdated() || st.EventTime > st.Time+rules.Skew || st.IsDatedAhead()):
 		return "The event time of the step cannot be true: check the clock and the time zone of its sender."
 	case unplaced && st.HasFlag(judge.ArrivedLate) && !st.HasFlag(judge.Movable):
 		return uncheckedTexts[ledger.TooLate]

@@ -90,6 +90,8 @@
 //   - The sequence number stays that of the arrival, since requests, findings and deadlines refer to it. A history is sorted by it, and
 //     each step knows its rank. A history also keeps what each request said, so that target states, inferred actions and implied steps can
 //     be derived again.
+//   - A step that a program sends without a time is dated by its arrival (step_arrival.go), and is then like any other. Since it is the
+//     newest step as a rule, the shard takes a short cut for it, and its evidence takes no space in the store.
 //   - A step in order looks at the latest step alone. For a late one, the same judge replays the draft and the instance as it was. Only the
 //     differences are counted or withdrawn (revision_diff.go, withdrawal.go).
 //   - A saved state belongs to a rank and not to an arrival, so late steps may overlap for ever (instance_saved_states.go).

@@ -46,7 +46,7 @@ func (in *Instance) LatestTime() int64 {
 	if !in.History.Has(in.Latest()) {
 		return 0
 	}
-	return in.History.At(in.Latest()).TimelineStep(0, 0).Time
+	return in.History.At(in.Latest()).rankedAt()
 }
 
 // Record returns what the instance keeps about the order of its steps as the message in which that is stored, or nil if o is the zero

@@ -337,7 +337,11 @@ func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, 
 	key, in, byEvents := rec.Key, rec.Live, j.Entry.Level >= feature.EventTime
 	seq := in.Latest()
 	migrated := byEvents && seq <= in.Migrated
-	if j.Entry.Level < feature.Rules || in.TimedOut != seq && !migrated || !in.History.Has(seq) || req.EventTime == 0 && !req.StepKind.afterGap() {
+	hasTime := req.EventTime != 0 || req.IsDatedByArrival() || req.StepKind.afterGap()
+	if !hasTime || in.TimedOut != seq && !migrated {
+		return
+	}
+	if j.Entry.Level < feature.Rules || !in.History.Has(seq) {
 		return
 	}
 	last := in.History.At(seq)

@@ -17,13 +17,33 @@ func (e *OrderEvidence) IsDatedByArrival() bool { return e.Database == 0 && e.Ha
 // arrival, but may have happened at any earlier time.
 func (st *Step) IsDatedAhead() bool { return st.Happened() > st.arrived()+rules.Skew }
 
+// rankedAt returns the time by which the step is ranked: when it happened, or else, if that is unknown or cannot be true, when it arrived.
+func (st *Step) rankedAt() int64 {
+	at, arrived := st.Happened(), st.arrived()
+	if at == 0 || at > arrived+rules.Skew {
+		return arrived
+	}
+	return at
+}
+
+// EndsPlainly reports whether a step of a program that happens after the latest one goes to the end of the history, and needs no further
+// look at it: the last step to arrive is newer than all others, no source has reported one, and nothing is missing or at fault.
+func (in *Instance) EndsPlainly() bool {
+	isWhole := in.Behind == 0 && len(in.Missing) == 0 && in.History.Has(in.Seq)
+	if !isWhole || in.HasFindings() {
+		return false
+	}
+	last := in.History.At(in.Seq)
+	return (last.HasFlag(NewestSoFar) || in.Seq == 1) && !last.HasFlag(FromSource|MixedReporters)
+}
+
 // mayPrecedeByReplacedTime reports whether the step is dated in the future, and the step o did not clearly happen after it had arrived.
 func (st *Step) mayPrecedeByReplacedTime(o *Step) bool {
 	if !st.IsDatedAhead() {
 		return false
 	}
-	other := o.Happened()
-	return other <= st.arrived() || timeline.Close(st.arrived(), other) || o.IsDatedAhead()
+	races := timeline.Close(st.arrived(), o.Happened()) && !st.Stamp.SameThread(o.Stamp)
+	return o.Happened() <= st.arrived() || o.IsDatedAhead() || races
 }
 
 // replacesTime reports whether the judge ranks a step of the instance by its arrival although it has a time, and must list that.

@@ -356,6 +356,8 @@ func ledgerCounter(k ledger.Key) counter {
 		return counter{unplaced, outOfOrder}
 	case isOutcome && outcome == ledger.CauseLost:
 		return counter{booked, outcome.String()}
+	case k.Kind == ledger.Unchecked && k.Reason == int32(rules.ImpossibleTime):
+		return counter{} // see checkEntries
 	case k.Kind == ledger.Unchecked && k.Rule != "":
 		return counter{} // it has only the first of each instance
 	case k.Kind == ledger.Broken || k.Kind == ledger.Overdue || k.Kind == ledger.Timeout:

@@ -28,6 +28,8 @@ type setting struct {
 	delayed int
 	// untimed says that one in so many steps has no event time. With 1, the beginning has none either.
 	untimed int
+	// ahead says that one in so many steps is dated in the future.
+	ahead int
 	// flawed lets one step, or all from that step on, lack a field. It needs versions, since the order can decide which rule needs the field.
 	flawed bool
 	// tables tell of all steps if onlyTables is set. Otherwise a table tells of some actions, and a service without a sender of the others.
@@ -127,6 +129,9 @@ func drawLife(d dice, s setting, specification reference.Specification) *life {
 	if s.rival {
 		l.shareID()
 	}
+	if s.ahead > 0 {
+		l.dateAhead()
+	}
 	if s.flawed {
 		l.spoilField()
 	}
@@ -138,34 +143,33 @@ const (
 	withoutTimes  = "a life without times"
 	untimedStep   = "a step without a time among steps with one"
 	untimedInRace = "a step without a time within 100 ms of another process"
+	overtaking    = "a step without a time that overtakes an earlier one"
+	untimedHole   = "a missing step without a time"
+	datedAhead    = "a step that is dated in the future"
 )
 
-// leaveOutTimes turns steps into synchronous calls, which have no event time.
+// leaveOutTimes turns steps of services into synchronous calls, which have no event time.
 func (l *life) leaveOutTimes() {
 	for i := range l.Steps {
-		st := &l.Steps[i]
-		if l.dice.oneIn(l.untimed) && l.mayLackTime(*st) {
-			st.Untimed, st.Time, st.Version = true, st.Arrived, 0 // a version needs a time
+		if st := &l.Steps[i]; l.dice.oneIn(l.untimed) && isService(st.Process) {
+			st.Untimed, st.Time = true, st.Arrived
 		}
 	}
 }
 
-// mayLackTime reports whether the generator covers a step without a time. It leaves out three cases:
-//   - The step overtakes a step that has a time. The manual promises no verdict then.
-//   - The step is missing. Spex takes a later forbidden step with its action and no time for its repetition, whatever the request id.
-//   - The step follows a race. Spex does not ask whether the other order of that race would explain a fault from this step on.
-func (l *life) mayLackTime(st reference.Step) bool {
-	if st.Process == "" || st.Hole {
-		return false
+// dateAhead gives steps of services a time in the future, as a local time does that is read as UTC. It leaves out charge, whose
+// time a rule reads: a rule takes the time as it is given.
+func (l *life) dateAhead() {
+	for i := range l.Steps {
+		st := &l.Steps[i]
+		mayBeAhead := isService(st.Process) && !st.Untimed && st.Action != "charge"
+		if l.dice.oneIn(l.ahead) && mayBeAhead {
+			st.Ahead, st.Time = true, st.Arrived
+		}
 	}
-	if l.untimed == 1 {
-		return true
-	}
-	earlier := l.Life
-	earlier.Steps = slices.DeleteFunc(slices.Clone(l.Steps), func(o reference.Step) bool { return o == st || o.Time > st.Arrived })
-	overtakes := slices.ContainsFunc(earlier.Steps, func(o reference.Step) bool { return o.Arrived > st.Arrived })
-	return !overtakes && earlier.IsOrdered()
 }
+
+func isService(process string) bool { return process != "" && !isTable(process) }
 
 // The ways in which a step can lack a field.
 const (
@@ -220,8 +224,18 @@ func (l *life) cases() []string {
 		isClose := func(other reference.Step) bool {
 			return other.Process != st.Process && !other.Untimed && (other.Time-st.Time).Abs() <= 100*time.Millisecond
 		}
+		isOvertaken := func(other reference.Step) bool { return other.Time < st.Time && other.Arrived > st.Arrived }
+		if st.Ahead {
+			names = append(names, datedAhead)
+		}
 		if st.Untimed {
 			names = append(names, untimedStep)
+		}
+		if st.Untimed && st.Hole {
+			names = append(names, untimedHole)
+		}
+		if st.Untimed && slices.ContainsFunc(l.Steps, isOvertaken) {
+			names = append(names, overtaking)
 		}
 		if st.Untimed && slices.ContainsFunc(l.Steps, isClose) {
 			names = append(names, untimedInRace)
@@ -405,6 +419,9 @@ func (l *life) String() string {
 			st.Number, st.Action, st.Key, st.Amount, st.Balance, st.Time, cmp.Or(st.Process, "nobody"), (st.Arrived - st.Time).Round(time.Microsecond))
 		if st.Untimed {
 			b.WriteString(", without a time")
+		}
+		if st.Ahead {
+			b.WriteString(", dated in the future")
 		}
 		if st.Lacks != "" {
 			fmt.Fprintf(&b, ", LACKS %s (%s)", st.Lacks, l.flaw)

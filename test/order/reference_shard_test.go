@@ -169,6 +169,9 @@ func (h *hearing) request(st reference.Step) *spexv1.TransitionRequest {
 	if st.Untimed {
 		r.EventTime = nil
 	}
+	if st.Ahead {
+		r.EventTime = timestamppb.New(h.start.Add(st.Time + 2*time.Hour))
+	}
 	if st.Version != 0 {
 		r.Version = new(uint64(st.Version))
 	}

@@ -29,6 +29,7 @@ var (
 	scenesOfStrays   = []scene{mistake, mistake, mistake, silence, clash, cutLine, cutLine, cutLineOfAnother}
 	scenesOfFaults   = []scene{mistake, mistake, mistake, silence, race, clash}
 	scenesOfOrders   = []scene{mistake, mistake, mistake, silence, race, clash, secondBeginning}
+	scenesOfFutures  = []scene{mistake, mistake, race, clash}
 	scenesOfCalls    = []scene{mistake, mistake, silence, stall, race, race, slowClock, clash}
 )
 
@@ -73,6 +74,12 @@ var settings = []setting{
 	{name: "mixed", lives: 4, steps: 20, scenesApart: 6, scenes: scenesOfCalls, untimed: 3, delayed: 20},
 	{name: "mixed-versions", lives: 4, steps: 20, scenesApart: 6, scenes: scenesOfCalls, untimed: 3, versions: true},
 	{name: "mixed-holes", lives: 4, steps: 20, scenesApart: 6, scenes: scenesOfHoles, untimed: 3, delayed: 20},
+	{name: "mixed-threads", lives: 6, steps: 20, scenesApart: 5, scenes: scenesOfThreads, untimed: 2, delayed: 20},
+	{name: "mixed-exact", lives: 4, steps: 20, scenesApart: 6, scenes: scenesOfCalls, untimed: 3, exact: true},
+	{name: "mixed-beside", lives: 4, steps: 20, scenesApart: 8, scenes: scenesOfTables, tables: true, untimed: 2},
+	{name: "future", lives: 8, steps: 10, scenesApart: 4, scenes: scenesOfFutures, ahead: 6},
+	{name: "future-mixed", lives: 4, steps: 10, scenesApart: 4, scenes: scenesOfFutures, ahead: 6, untimed: 3},
+	{name: "future-versions", lives: 4, steps: 20, scenesApart: 6, scenes: scenesOfFutures, ahead: 2, versions: true},
 	{name: "correct", lives: 4, steps: 16, scenesApart: 16, scenes: []scene{nothing}},
 	{name: "quiet-holes", lives: 12, steps: 4, scenesApart: 3, scenes: []scene{quietHole}},
 	{name: "flawed", lives: 12, steps: 12, scenesApart: 6, scenes: scenesOfFaults, flawed: true, versions: true},
@@ -181,7 +188,7 @@ func checkShares(t *testing.T, seen coverage) {
 			t.Errorf("less than %d %% of the provable faults %s are deviations", floor, place)
 		}
 	}
-	wanted := []string{withoutTimes, untimedStep, untimedInRace, leftOut, renamed, malformed}
+	wanted := []string{withoutTimes, untimedStep, untimedInRace, overtaking, untimedHole, datedAhead, leftOut, renamed, malformed}
 	wanted = append(wanted, nothingListed, neededField, unneededField, openByPast, openOnlyByHoles)
 	for _, s := range settings {
 		for _, one := range s.scenes {

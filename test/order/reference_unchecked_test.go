@@ -82,6 +82,13 @@ func (c *comparison) checkEntries() {
 		"refused":     slices.Contains(slices.Collect(maps.Values(c.losses)), missingstep.Refused) || c.rival,
 		"source_lost": slices.Contains(slices.Collect(maps.Values(c.losses)), ofAnyInstance),
 	}
+	ahead := uint64(len(slices.DeleteFunc(slices.Clone(c.Steps), func(st reference.Step) bool { return !st.Ahead })))
+	hasCause["impossible_time"] = ahead > 0
+	// The step that meets the deadline of such a step may count too, since it seems to precede its cause.
+	countsAll := func(b *spexv1.BlindSpot) bool { return b.GetKind() == "impossible_time" && b.GetCount() >= ahead }
+	if ahead > 0 && !slices.ContainsFunc(c.got.listed, countsAll) {
+		c.fail("%d times in the future are not all listed", ahead)
+	}
 	isCorrect := len(c.plain) == 0 && c.countHoles() == 0
 	if isCorrect && len(c.got.listed) == 0 {
 		c.seen[nothingListed]++

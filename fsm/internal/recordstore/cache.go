@@ -5,7 +5,6 @@ import (
 
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
@@ -57,8 +56,8 @@ type RecordCache struct {
 	// without the lock compares it before and after, to see whether the store has changed meanwhile.
 	Writes    uint64
 	Borrowing oversizedOpenRecords
-	// CutsLongRecords is set from feature.Pieces on, when long records are packed as a head and segments.
-	CutsLongRecords bool
+	// Level is the shard's feature level, which decides in what forms records may be packed.
+	Level uint32
 	// Sifted has what searches by metadata have learned about the stored records since the last write (Writes).
 	Sifted *SiftedStores
 }
@@ -92,7 +91,7 @@ func (rc *RecordCache) NoteWrite() {
 // and work, the callback for failed reads, and the right to borrow memory from the node for oversized records.
 func (rc *RecordCache) TakeSettingsFrom(old *RecordCache) {
 	rc.Limit, rc.OpenLimit, rc.Limits, rc.fail = old.Limit, old.OpenLimit, old.Limits, old.fail
-	rc.CutsLongRecords = old.CutsLongRecords
+	rc.Level = old.Level
 	old.Borrowing.releaseAll()
 	rc.Borrowing.Loan, old.Borrowing.Loan = old.Borrowing.Loan, nil
 }
@@ -266,7 +265,7 @@ func (rc *RecordCache) PutFromSnapshot(r *judge.InstanceRecord, version *judge.S
 	c := &CacheEntry{Key: r.Key, Open: r, changedAgain: true}
 	rc.Entries[r.Key] = c
 	rc.Count++
-	rc.CutsLongRecords = level >= feature.Pieces
+	rc.Level = level
 	rc.finishChange(c, version, level)
 	rc.close(c)
 }

@@ -31,7 +31,7 @@ const (
 // Shrink brings the cache within its memory budget, as far as changed records allow, which cannot be evicted. It packs open records, and
 // evicts the oldest unchanged ones. No log entry may be under way.
 func (rc *RecordCache) Shrink() {
-	for _, c := range rc.Borrowing.recordsToClose(rc.CutsLongRecords) {
+	for _, c := range rc.Borrowing.recordsToClose(rc.cutsLongRecords()) {
 		rc.close(c)
 	}
 	// If more records are in use than may be open, pack those that were opened last, so that the others stay open. If all took turns, each

@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/fsm/internal/segments"
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 )
 
@@ -83,8 +84,11 @@ func (rc *RecordCache) mustCut(c *CacheEntry) bool {
 		return false
 	}
 	isLong := max(r.Live.History.Len(), r.Window.Len()) > rc.Limits.Segments.MaxUncut
-	return HasSegments(r) || rc.CutsLongRecords && isLong
+	return HasSegments(r) || rc.cutsLongRecords() && isLong
 }
+
+// cutsLongRecords reports whether long records are packed as a head and segments.
+func (rc *RecordCache) cutsLongRecords() bool { return rc.Level >= feature.Pieces }
 
 // cut packs the open record of c as a head and segments, and holds the new segments for the next checkpoint. It frees the open form, whose
 // history and request window do not know the new segments.

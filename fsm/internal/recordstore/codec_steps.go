@@ -58,7 +58,7 @@ const (
 
 // plainEvidence has the flags that most steps without an event time have besides judge.DatedByArrival. If that is all their evidence, these
 // flags lie in the spare bits of the transition's first byte, and the evidence takes no space. Only steps from feature.ArrivalTimes on have
-// this form, and earlier releases refuse a store of that level.
+// this form.
 const plainEvidence = judge.Movable | judge.NewestSoFar | judge.NamedState
 
 // plainEvidenceOf returns the flags of a step that fit into the first byte of its transition, or 0 if its evidence must be packed whole.

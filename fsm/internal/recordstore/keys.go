@@ -56,11 +56,14 @@ const AfterHead = kv.Head + "\x00"
 
 // StoreFormat is the version of the format of a store's keys and values, among them the packed records. A change of the format needs a new
 // version, code that still reads the old one, and a feature level.
-const StoreFormat = 2
+const StoreFormat = 3
 
-// FormatWithoutSegments is the older version of the store's format. A store keeps it until one of its records is cut into segments, which
-// happens only from feature.Pieces on.
-const FormatWithoutSegments = 1
+// The older versions of the store's format. A store gets FormatWithSegments when one of its records is cut into segments, which happens
+// only from feature.Pieces on. It gets StoreFormat when it is written at feature.ArrivalTimes, whose steps may have plainEvidence.
+const (
+	FormatWithoutSegments = 1
+	FormatWithSegments    = 2
+)
 
 // appendNamespace appends a namespace to a key of the store, so that the keys sort by namespace and then by what follows. It escapes zero
 // bytes, and ends with two bytes that sort before every continuation of the name.

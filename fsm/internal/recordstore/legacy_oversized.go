@@ -79,7 +79,7 @@ func (b *oversizedOpenRecords) recordsToClose(cuts bool) (list []*CacheEntry) {
 // if the record of c is too large for the cache or is borrowing already, and reports whether the reserve has lent the memory.
 func (rc *RecordCache) borrow(c *CacheEntry, openSize int) bool {
 	had := c.borrowed > 0
-	needs := !rc.CutsLongRecords && openSize >= min(max(rc.Limit/4, minBorrowed), alwaysBorrowed)
+	needs := !rc.cutsLongRecords() && openSize >= min(max(rc.Limit/4, minBorrowed), alwaysBorrowed)
 	if !had && !needs {
 		return false
 	}

@@ -24,18 +24,15 @@ type StoreMetadata struct {
 	// Obsolete is set if all records in the store are out of date, as when a restore begins, so that the next checkpoint must clear the
 	// store. There are no buckets then.
 	Obsolete bool
-	// HasSegments is set once a record was stored as a head and segments. From then on the store declares the newer version of its format
-	// (StoreFormat), which releases that know no segments refuse.
-	HasSegments bool
+	// Format is the lowest version of the store's format that can hold what was written so far, or 0 for the oldest. Releases that do not
+	// know that version refuse the store.
+	Format byte
 }
 
 // Pair returns the key and value under which this metadata is stored, with the version of the store's format. The buckets are left out,
 // since each has its own key.
 func (c *StoreMetadata) Pair() kv.Pair {
-	b := []byte{FormatWithoutSegments}
-	if c.HasSegments {
-		b[0] = StoreFormat
-	}
+	b := []byte{max(c.Format, FormatWithoutSegments)}
 	for _, n := range []uint32{c.nextBucket, c.Slots.First, c.Slots.End} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
@@ -48,10 +45,10 @@ func (c *StoreMetadata) Load(store kv.Reader, value string) (err error) {
 	defer CatchMalformed(&err, "the list of contents")
 	d := RecordDecoder{value}
 	format := d.uvarint()
-	c.HasSegments = format == StoreFormat
-	if !c.HasSegments && format != FormatWithoutSegments {
+	if format < FormatWithoutSegments || format > StoreFormat {
 		return fmt.Errorf("the instances are stored in format %d, and this build reads format %d: %w", format, StoreFormat, feature.ErrNewer)
 	}
+	c.Format = byte(format)
 	c.nextBucket, c.Slots.First, c.Slots.End = uint32(d.uvarint()), uint32(d.uvarint()), uint32(d.uvarint())
 	c.SweepFrom, c.Buckets = d.Data, map[uint32]*IndexBucket{}
 	err = store.Scan([]byte{BucketKind}, []byte{BucketKind + 1}, false, func(key, value []byte) bool {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/wire/slot"
@@ -68,6 +69,9 @@ type bucketDelta struct {
 // affect. The previous WriteBack must have finished. The caller holds the lock for writing.
 func (rc *RecordCache) Freeze() *WriteBack {
 	w := &WriteBack{Cache: rc, metadata: rc.StoreMetadata, changes: make([]recordWrite, len(rc.Changed))}
+	if rc.Level >= feature.ArrivalTimes {
+		w.metadata.Format = StoreFormat
+	}
 	for i, c := range rc.Changed {
 		w.changes[i] = recordWrite{cached: c, summary: c.Summary, before: c.stored, ended: c.ended}
 		if c.borrowed > 0 && c.Open != nil {
@@ -219,7 +223,7 @@ func (w *WriteBack) addSegments(c *recordWrite) {
 			w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: keyOf(id)})
 		}
 	}
-	w.metadata.HasSegments = true
+	w.metadata.Format = max(w.metadata.Format, FormatWithSegments)
 }
 
 // addAffectedKeys adds to the batch the changes of one instance's keys in the index of each deviation's instances. The parameter old has

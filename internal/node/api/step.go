@@ -48,8 +48,8 @@ func CheckTransition(r *spexv1.TransitionRequest, ids RequestIDs) error {
 }
 
 func (c *checks) rowVersion(r *spexv1.TransitionRequest) {
-	if r.Version != nil && (r.EventTime == nil || r.Position != nil) {
-		c.add(refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "version needs event_time, and excludes position; send the time of the step, and no position"))
+	if r.Version != nil && r.Position != nil {
+		c.add(refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "version excludes position; send only one of the two"))
 	}
 }
 

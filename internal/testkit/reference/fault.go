@@ -77,6 +77,14 @@ func (c *check) move(state, to string, from ...string) string {
 	return to
 }
 
+// begin is move for the first step of a life. Nothing leads back to the state before it, so a later one leads nowhere.
+func (c *check) begin(state, to string) string {
+	if state != "new" {
+		to = state
+	}
+	return c.move(state, to, "new")
+}
+
 // A transition leads from a state to another one. An action has one target at most.
 type transition struct{ from, action, to string }
 

@@ -52,6 +52,8 @@ type Step struct {
 	Time, Arrived time.Duration
 	// Untimed is set if the step has no event time. Time then says when it arrived.
 	Untimed bool
+	// Ahead is set if its event time lies in the future. Time then says when it arrived, and it has happened at any time until then.
+	Ahead bool
 	// Tolerance is how far its clock may be behind.
 	Tolerance time.Duration
 	// Process is who has told of the step. Each table is a process.
@@ -100,14 +102,16 @@ func inOneThread(a, b Step) bool {
 
 // proves reports whether the evidence proves the order of two steps. The plain reading has a before b.
 func (l Life) proves(a, b Step) bool {
-	apart := b.Time - a.Time
+	apart, byArrival := b.Time-a.Time, a.Untimed || a.Ahead || b.Untimed // an arrival comes after the commit
 	switch {
+	case a.Action == Look && b.Ahead:
+		return false
 	case a.Process == "" || b.Process == "": // a look or a rollout
 		return true
 	case b.Cause == a.Number, versionsDiffer(a, b), a.Committed && b.Committed:
 		return true
-	case a.Untimed, b.Untimed: // these keep the order of arrival
-		return true
+	case b.Ahead:
+		return false
 	case b.Arrived < a.Arrived && apart <= a.Tolerance: // a clock may be wrong
 		return false
 	case inOneThread(a, b):
@@ -116,7 +120,7 @@ func (l Life) proves(a, b Step) bool {
 		return false
 	case a.Time%time.Millisecond == 0 && apart < time.Millisecond, apart == 0:
 		return false
-	case l.ExactTimes && !b.Committed: // a program takes its exact time before the commit
+	case l.ExactTimes && !b.Committed && !byArrival: // a program takes its exact time before the commit
 		return true
 	}
 	return apart > 100*time.Millisecond

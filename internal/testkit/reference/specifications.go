@@ -79,7 +79,7 @@ func (r rental) Take(st Step) (Instance, Faults) {
 	case Rollout:
 		r.merged = true
 	case "open":
-		r.state, r.adopted = c.move(r.state, "idle", "new"), st.Hole
+		r.state, r.adopted = c.begin(r.state, "idle"), st.Hole
 	case "lend":
 		r.state = c.move(r.state, "lent", "idle")
 		r.everLent, r.customer, r.lacksCustomer = true, st.Key, st.Lacks == Key
@@ -164,7 +164,7 @@ func (w wallet) Take(st Step) (Instance, Faults) {
 	case Finish:
 		w.oldWayEnded = true
 	case "open":
-		w.state = c.move(w.state, "active", "new")
+		w.state = c.begin(w.state, "active")
 		w = w.withBalanceOf(st)
 	case "freeze":
 		w.state = c.move(w.state, "frozen", "active")
@@ -241,7 +241,7 @@ func (k card) Take(st Step) (Instance, Faults) {
 	c := check{Step: st}
 	switch st.Action {
 	case "open":
-		k.state = c.move(k.state, "active", "new")
+		k.state = c.begin(k.state, "active")
 	case "block":
 		k.state = c.move(k.state, "blocked", "active")
 	case "unblock":
@@ -317,7 +317,7 @@ func (s show) Take(st Step) (Instance, Faults) {
 	}
 	switch st.Action {
 	case "open":
-		s.state = c.move(s.state, "selling", "new")
+		s.state = c.begin(s.state, "selling")
 	case "reopen":
 		s.state = c.move(s.state, "selling", "closed")
 	case "close":
@@ -378,7 +378,7 @@ func (l loan) Take(st Step) (Instance, Faults) {
 	c.expire(&l.back, Overdue, "back", 0)
 	switch st.Action {
 	case "open":
-		l.state = c.move(l.state, "idle", "new")
+		l.state = c.begin(l.state, "idle")
 	case "lend":
 		l.state = c.move(l.state, "lent", "idle")
 		c.open(&l.back, 90*time.Minute)

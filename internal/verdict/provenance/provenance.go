@@ -19,7 +19,7 @@ const (
 )
 
 // Typed is the process of the steps that a person reports with a command as they happen. All such commands count as one process, since
-// the shard's clock dates all their steps, from feature.TypedSteps on.
+// the shard's clock dates all their steps.
 const Typed = "__typed__"
 
 // beforeThread stands between the name of a process and that of its thread, as in "3f9a61c2#17". A thread is whatever takes its steps one
