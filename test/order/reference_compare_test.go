@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/testkit/reference"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -216,6 +217,9 @@ func (c *comparison) checkCounts() {
 	for _, st := range c.Steps {
 		if st.Cause != 0 && c.step(st.Cause).Hole {
 			want[counter{booked, "cause_lost"}]++
+		}
+		if c.losses[st.Number] == ofAnyInstance {
+			want[ledgerCounter(ledger.OutcomeKey(namespace, c.specification.Name, ledger.Source("log"), ledger.BadRecord))]++
 		}
 	}
 	got, _ := c.machines.counts(c.specification.Name)

@@ -97,6 +97,7 @@ func (c *comparison) checkEntries() {
 		switch kind := b.GetKind(); {
 		case b.GetPossible() != nil, kind == "rule_unchecked":
 		case b.GetSpec() == rivalName: // its beginning is refused, so it has no steps
+			continue
 		case kind == "rule_never_ran": // this is about the specification, and a short life leaves out some actions
 		case !hasCause[kind]:
 			c.fail("%s is listed without a cause, or twice", kind)
