@@ -12,7 +12,6 @@ import (
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/possible"
-	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -270,12 +269,9 @@ func minTimeApart(apart int64, a, b *Step) int64 {
 // and the parameter tolerance is the least difference of clocks to allow for; either may be 0 if it does not matter. If the step has no
 // time, or one far in the future, the time of its arrival is used.
 func (st *Step) TimelineStep(seq uint64, tolerance int64) timeline.Step {
-	at, arrived := st.Happened(), st.arrived()
-	s := timeline.Step{Seq: seq, Source: st.Source, Database: st.Database, Commit: at, Time: at, Tolerance: tolerance, Choice: st.Choice()}
-	if at == 0 || at > arrived+rules.Skew {
-		s.Time = arrived
-	}
-	s.NotAfter = min(s.Time, arrived)
+	s := timeline.Step{Seq: seq, Source: st.Source, Database: st.Database, Commit: st.Happened(), Tolerance: tolerance, Choice: st.Choice()}
+	s.Time = st.rankedAt()
+	s.NotAfter = min(s.Time, st.arrived())
 	if r := st.Extra; r != nil {
 		s.Causes, s.Tolerance = r.Causes, max(tolerance, r.ToleranceNanos)
 		s.Uncertainty, s.Misdated = st.ClockUncertainty(), r.Misdated
