@@ -171,7 +171,7 @@ func TestLinesAreCheckedOrListed(t *testing.T) {
 	t.Run("repeated", func(t *testing.T) {
 		s := start(t, steps+timed, "a unpaid 01", "a paid 02", "a paid 03", "a shipped 04", "a refunded 05", "a refunded 06")
 		s.says("ingest m.yaml", 1, "1 step with a repeated state")
-		s.says("deviations --summary -o json", 0, `repeated \"refunded\", and may have been refund`)
+		s.says("deviations --summary -o json", 0, `repeated \"refunded\", and may have been \"refund\"`)
 	})
 	t.Run("adopted", func(t *testing.T) {
 		s := start(t, steps+timed, "a shipped 01", "a refunded 02")

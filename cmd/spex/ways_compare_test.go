@@ -53,6 +53,9 @@ func readOutcome(t *testing.T, c *client.Client) outcome {
 				o.counts[in.GetSpec()+" timeout "]++
 			}
 			for _, f := range step.GetFindings() {
+				if f.GetReason() == typesv1.UncheckedReason_UNCHECKED_REASON_MISSING_STEP {
+					v.possible = append(v.possible, f.GetRule())
+				}
 				kind := strings.ToLower(strings.TrimPrefix(f.GetKind().String(), "REPORT_KIND_"))
 				if f.GetWithdrawn() && f.GetReason() == typesv1.UncheckedReason_UNCHECKED_REASON_UNSEEN && kind == "rule_overdue" {
 					o.doubted[in.GetId()] = append(o.doubted[in.GetId()], finding{kind, f.GetRule(), hour})

@@ -89,7 +89,7 @@ type verdict struct {
 	doubtful []string
 	// unproven has the deadlines that a missed step may have met in time. If the timers were first, their findings are withdrawn.
 	unproven []finding
-	// possible has the rules with a possible deviation, and "" for a timeout. Only Spex sets it.
+	// possible has the rules that a missing step or another order leaves open, and "" for a timeout. Only Spex sets it.
 	possible []string
 	// looped has the rules, and "" for the transition timeout, that depend on whether a record which repeats a state was a step. Only the
 	// oracle sets it.

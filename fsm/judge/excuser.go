@@ -77,7 +77,7 @@ func (x FaultExcuser) crossMissingSteps(seq uint64, st *Step, since int64) missi
 	t, table := *st.T, x.Version.Table()
 	from := x.namesOfState(t.From)
 	earlier := x.missingStepsBefore(seq, st)
-	missing := earlier.After(since)
+	missing := earlier.After(since).WithoutRepeats()
 	next := missingstep.Step{From: from, Leads: x.targetsOfStep(st), Moves: t.From != t.To, Undoing: earlier.Undoing(), Action: x.Version.ActionToRepeat(st)}
 	c := missing.Cross(x.Version.versionForMissingSteps(x.In, missing).Graph(), x.In.Possible, next)
 	learning := x.Version.Mode != typesv1.ModelMode_MODEL_MODE_SEALED && !x.Judge.LooksUp(x.Version)
@@ -206,7 +206,7 @@ func (x FaultExcuser) StateUnknown() bool {
 	if len(in.Possible.GetStates()) > 0 {
 		return true
 	}
-	pending := in.Missing.After(x.EarliestTimeAfter(in.Latest()))
+	pending := in.Missing.After(x.EarliestTimeAfter(in.Latest())).WithoutRepeats()
 	table := x.Version.versionForMissingSteps(in, pending).Table()
 	if !table.HasState(in.State) {
 		return len(pending) > 0
@@ -376,6 +376,9 @@ func (x FaultExcuser) mayHaveLeftState(seq uint64, state string, due int64) bool
 		return true
 	}
 	earlier := x.In.Missing.By(due)
+	if x.Version.RuleSet.OwnsTimeout(nil, state) { // no step that keeps the state restarts its own timeout
+		earlier = earlier.WithoutRepeats()
+	}
 	table := x.Version.versionForMissingSteps(x.In, earlier).Table()
 	presentStay := state == x.In.State && (x.Judge.Entry.Level < feature.OwnDeadlines || x.In.staysSince(seq))
 	if len(earlier) > 0 && len(x.In.Possible.GetStates()) > 0 && presentStay {

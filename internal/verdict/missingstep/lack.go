@@ -140,6 +140,15 @@ func (all Steps) By(at int64) Steps {
 	return all.Where(func(m *statev1.MissingStep) bool { return m.From <= at })
 }
 
+// WithoutRepeats leaves out the entries for records that have only repeated a state. Whether or not such a record was a step, it has kept
+// that state, and its data is known.
+func (all Steps) WithoutRepeats() Steps {
+	if !all.Has(NoAction) {
+		return all
+	}
+	return all.Where(func(m *statev1.MissingStep) bool { return m.Reason != NoAction })
+}
+
 // Where returns the entries for which a condition holds. If they are adjacent, the result shares the array of the list.
 func (all Steps) Where(holds func(*statev1.MissingStep) bool) (some Steps) {
 	first := 0

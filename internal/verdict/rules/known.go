@@ -121,8 +121,7 @@ type observedOperand struct {
 // missingFor returns the missing or undone steps that may have changed an operand.
 func (s operandEstimator) missingFor(operand *typesv1.Instruction) marks.Steps {
 	if operand.Op == "previous" {
-		// A record that has repeated a state has given its values, whether or not it was a step.
-		return s.missing.Where(func(m *statev1.MissingStep) bool { return m.Reason != marks.NoAction })
+		return s.missing.WithoutRepeats()
 	}
 	return s.missing.Where(func(m *statev1.MissingStep) bool {
 		if one := (marks.Steps{m}); one.UndoAny() || one.Undone(operand.Action) > 0 {
