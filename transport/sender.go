@@ -80,7 +80,7 @@ func putInTurn(steps []*spexv1.TransitionRequest) {
 			continue
 		}
 		if thread == "" {
-			thread = provenance.InThread("", rand.Text()[:8])
+			thread = provenance.InBatch(rand.Text()[:8])
 		}
 		r.Process = thread
 	}

@@ -41,9 +41,10 @@ func (p *trip) source(begins bool) *source {
 }
 
 // mapping writes the mapping. Each time its entries have another order, and there is one more, which also matches records of the others.
+// The lines of the file are in order, also those with equal times.
 func (s *source) mapping(follow bool, more string) string {
 	s.Shuffle(len(s.entries), func(i, j int) { s.entries[i], s.entries[j] = s.entries[j], s.entries[i] })
-	path := s.write("mapping.yaml", fmt.Sprintf("name: ways\nsource: {jsonl: {file: %q, state_dir: %q, follow: %t}}\n%s\nsteps:\n  - %s\n",
+	path := s.write("mapping.yaml", fmt.Sprintf("name: ways\nsource: {jsonl: {file: %q, state_dir: %q, follow: %t}}\nclock_skew: any\n%s\nsteps:\n  - %s\n",
 		s.path("app.log"), s.path("state"), follow, more, strings.Join(s.entries, "\n  - ")))
 	s.entries = append(s.entries, fmt.Sprintf(`{spec: note, when: 'e.spec == %q', id: '"note%d-" + e.id', state: '"seen"'}`, oneOf(s.dice, s.workflows...).name, len(s.entries)))
 	return path

@@ -26,8 +26,14 @@ const Typed = "__typed__"
 // after the other, such as a goroutine or a task.
 const beforeThread = "#"
 
-// Numbered is the process of the steps that name their own sequence numbers, and no process. The numbers put them in turn, as a thread does.
-const Numbered = beforeThread + "numbered"
+// inTurn begins the name of a thread that Spex gives to steps whose requests state their order. Such steps may have different senders.
+const inTurn = beforeThread + "__"
+
+// Numbered is the process of the steps that name their own sequence numbers, and no process.
+const Numbered = inTurn + "numbered"
+
+// InBatch returns the process of the steps that only their order in one batch puts in turn.
+func InBatch(batch string) string { return inTurn + batch }
 
 // InThread returns the value of the field Process for one thread of a process.
 func InThread(process, thread string) string { return process + beforeThread + thread }
@@ -154,11 +160,15 @@ func (s Stamp) SameService(other Stamp) bool {
 	return service != "" && service == otherService
 }
 
-// SameThread reports whether two steps name one thread of one sender.
+// SameThread reports whether two steps name one thread of one sender, or have one that Spex has given them.
 func (s Stamp) SameThread(other Stamp) bool {
 	service, replica := s.sender()
 	otherService, otherReplica := other.sender()
 	_, process, _ := strings.Cut(replica, beforeProcess)
+	if strings.HasPrefix(process, inTurn) {
+		_, otherProcess, _ := strings.Cut(otherReplica, beforeProcess)
+		return process == otherProcess
+	}
 	return service == otherService && replica == otherReplica && NamesThread(process)
 }
 

@@ -47,6 +47,8 @@ func TestOnlyNamesShowOneThreadOrProcess(t *testing.T) {
 		"two replicas":           {of("r1", "p#1"), of("r2", "p#1"), false, false},
 		"two services":           {of("r1", "p#1"), Fields{Replica: "r1", Process: "p#1"}.stamp(), false, false},
 		"typed":                  {of("", Typed), of("", Typed), true, true},
+		"one batch":              {of("r1", InBatch("a")), of("r2", InBatch("a")), true, false},
+		"two batches":            {of("r1", InBatch("a")), of("r1", InBatch("b")), false, false},
 		"numbered":               {of("", Numbered), of("", Numbered), true, false},
 	} {
 		for _, s := range [][2]Stamp{{c.one, c.other}, {c.other, c.one}} {
