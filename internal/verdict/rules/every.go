@@ -184,7 +184,7 @@ func (c *stepCheck) newestMissingWithAction() *statev1.MissingStep {
 	if c.MissingBefore == nil {
 		return c.LegacyMissing.since(0)
 	}
-	for _, m := range slices.Backward(c.MissingBefore.Missing()) {
+	for _, m := range slices.Backward(c.MissingBefore.Missing().WithoutRepeats()) {
 		if marks.NamesAction(m) {
 			return m
 		}
