@@ -26,7 +26,7 @@ func (n *Node) CountDropped(ctx context.Context, dropped *spexv1.DroppedSteps) e
 	if err := n.refusals.StoreDropped(ctx, dropped); err != nil {
 		return err
 	}
-	parts := accounts.StrayLosses(ctx, n.catalog.machine, dropped)
+	parts := accounts.StrayLosses(ctx, n.catalog.machine, dropped, n.clock.Now())
 	if len(parts) == 0 || n.catalog.writeLevel() < feature.StrayLosses {
 		return nil
 	}

@@ -28,8 +28,8 @@ const (
 
 // StrayLosses returns the commands for those dropped steps that name no instance. Each may be of any specification that it allows, and
 // that the caller of ctx may write.
-func StrayLosses(ctx context.Context, catalog *catalog.Catalog, dropped *spexv1.DroppedSteps) (parts []*statev1.StrayLosses) {
-	namespace, now := dropped.GetNamespace(), time.Now()
+func StrayLosses(ctx context.Context, catalog *catalog.Catalog, dropped *spexv1.DroppedSteps, now time.Time) (parts []*statev1.StrayLosses) {
+	namespace := dropped.GetNamespace()
 	stray := slices.DeleteFunc(slices.Clone(dropped.GetSteps()), func(m *spexv1.MissingStep) bool { return m == nil || m.Id != "" })
 	if len(stray) == 0 {
 		return nil

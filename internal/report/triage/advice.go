@@ -281,6 +281,7 @@ var guides = map[string]guide{
 	missingstep.Skipped:  {task: taskSend},
 	missingstep.TooEarly: {task: taskReport},
 	missingstep.Cause:    {task: taskSend},
+	missingstep.IDClash:  {task: taskSend},
 	missingstep.Lost:     {task: taskSend},
 	missingstep.Restore:  {task: taskSend},
 
