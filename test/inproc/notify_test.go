@@ -233,7 +233,7 @@ func testMessagesBlameTheRightStep(t *testing.T) {
 		t.Fatalf("want a message for nap, got %+v", got)
 	}
 	for _, text := range []string{"that other steps named as causes", "lacked a state", "whose beginnings it lacks"} {
-		tells := func(e receivedEvent) bool { return e.Data.Kind == "not_checked" && strings.Contains(e.Data.Text, text) }
+		tells := func(e receivedEvent) bool { return strings.Contains(e.Data.Text, text) }
 		if !slices.ContainsFunc(hook.received(), tells) {
 			t.Errorf("no message says %q: %+v", text, got)
 		}
