@@ -133,6 +133,7 @@ func (s *Shard) extendQuietUntil(rec *judge.InstanceRecord, first machine.Result
 // returns it.
 func (s *Shard) expireRulesAt(rec *judge.InstanceRecord, now int64) *judge.InstanceRecord {
 	s.judge.ExpireRules(rec, now)
+	s.reorderOverdueTies(rec, now)
 	s.missingSteps().excuseByStrayLosses(rec, judge.Arrival{})
 	s.storeRecord(rec)
 	return rec

@@ -66,6 +66,10 @@ func (s *Shard) pipelineFor(rec *judge.InstanceRecord, version *judge.SpecVersio
 // Shard.observe call it, once it is clear that the request is no retry and need not be held. A step that arrives in order passes each stage
 // once, and goes to the end of the history.
 func (p *stepPipeline) take(req *judge.StepRequest) machine.Result {
+	if p.isExportRow() {
+		return p.takeExportRow(req)
+	}
+
 	// 1. Gather the evidence of when the step happened: its event time, row version, position and causes (step_pipeline_insertion.go).
 	req.OrderEvidence = p.gatherEvidence(req)
 

@@ -92,7 +92,7 @@ func TestLogCheckSortsTheRecordsOfAMapping(t *testing.T) {
 		{name: "equal times in two files", logs: []string{"a book 00, a send 10", "a weigh 10"}, status: 1, says: []string{"!DEVIATION"}},
 		{name: "a beginning with an equal time", logs: []string{"a weigh 10", "a book 10"}, status: 1, says: []string{"!DEVIATION"}},
 		{name: "equal times in a file without order", logs: []string{"a send 10, a book 00, a weigh 10"}, status: 1, says: []string{"!DEVIATION"}},
-		{name: "equal times in a sorted file", logs: []string{"a book 00, a send 10, a weigh 10"}, status: 1, says: []string{"a, 1.log:2"}},
+		{name: "equal times in a sorted file", logs: []string{"a book 00, a send 10, a weigh 10"}, status: 1, says: []string{"!DEVIATION"}},
 		{name: "a copy counts once", logs: []string{"a weigh 10, a book 00", "a weigh 10, a book 00, a send 20"}},
 		{name: "an event counts once", stepKeys: ", event_id: e.no", logs: []string{"a weigh 10 2, a book 00 1, a weigh 10 2"}},
 		{name: "positions before times", stepKeys: ", position: e.no", logs: []string{"a send 10 3, a weigh 30 2, a book 00 1"},

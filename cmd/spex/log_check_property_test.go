@@ -55,6 +55,7 @@ func drawLogRows(t *rapid.T, transitions [][3]string) (header string, rows []tim
 		{"activity", "%[2]s", "--actions-only"}, {"activity,state", "%[2]s,%[3]s", "--activity activity --state state"}, {"status", "%[3]s", "--states-only"},
 		{"old_status,new_status", "%[1]s,%[3]s", "--states-only"}, {"activity,old_status,new_status", "%[2]s,%[1]s,%[3]s", "--activity activity --state new_status"},
 	}).Draw(t, "shape")
+	leastHours, cuts := rapid.IntRange(0, 1).Draw(t, "least hours"), rapid.IntRange(0, 3).Draw(t, "cuts") == 0
 	for c := range rapid.IntRange(1, 5).Draw(t, "cases") {
 		state, hour := rapid.SampledFrom([]string{"s0", "s0", "s1"}).Draw(t, "first state"), rapid.IntRange(0, 9).Draw(t, "first hour")
 		for range rapid.IntRange(1, 6).Draw(t, "events") {
@@ -63,12 +64,19 @@ func drawLogRows(t *rapid.T, transitions [][3]string) (header string, rows []tim
 				ways = append(slices.Clone(transitions), [3]string{state, "x", "lost"}, [3]string{state, "a", state}, [3]string{"", "b", "s2"})
 			}
 			tr := rapid.SampledFrom(ways).Draw(t, "step")
-			state, hour = tr[2], hour+rapid.IntRange(1, 4).Draw(t, "hours")
+			state, hour = tr[2], hour+rapid.IntRange(leastHours, 4).Draw(t, "hours")
 			cells := fmt.Sprintf(shape[1], tr[0], tr[1], tr[2])
 			rows = append(rows, timedRow{hour, fmt.Sprintf("|c%d,@%d,%s,%s", c, hour, cells, rapid.SampledFrom([]string{"1", "3", ""}).Draw(t, "n"))})
 		}
 	}
-	return "case,time," + shape[0] + ",n", rows, shape[2] + rapid.SampledFrom([]string{"", " --adopt"}).Draw(t, "adopt")
+	if leastHours == 0 {
+		rows = rapid.Permutation(rows).Draw(t, "order of the file")
+	}
+	if cuts && len(rows) > 5 {
+		at := rapid.IntRange(1, len(rows)).Draw(t, "damaged line")
+		rows = slices.Insert(rows, at, timedRow{rows[at-1].hour, "|c0,@1,a,a,a,a,a,damaged"})
+	}
+	return "case,time," + shape[0] + ",n", rows, shape[2] + " --skip-bad-lines" + rapid.SampledFrom([]string{"", " --adopt"}).Draw(t, "adopt")
 }
 
 // export returns the log with the rows of some hours.
@@ -116,11 +124,15 @@ func TestLogCheckAgreesWithReplay(t *testing.T) {
 			status != cli.ExitFailed && (replayed.Timeouts != checked.Timeouts || !slices.Equal(replayed.Rules, checked.Rules)) {
 			rt.Fatalf("replay: %+v\nlog check: %+v", replayed, checked)
 		}
-		if found, stored := s.findingsOfCheck(), s.findingsOfCluster(checked.Cases); !slices.Equal(found, stored) {
+		found, doubted := s.findingsOfCheck()
+		if stored := s.findingsOfCluster(checked.Cases, doubted); !slices.Equal(found, stored) {
 			rt.Fatalf("log check finds\n%s\nthe cluster has\n%s", strings.Join(found, "\n"), strings.Join(stored, "\n"))
 		}
 		// The later events of a case help to adopt it, and a model that has learned the whole log judges its beginning differently.
 		if status == cli.ExitFailed || strings.Contains(flags, "--adopt") || learns {
+			return
+		}
+		if hasTies(rows) || strings.Contains(s.sh.stdin, "damaged") { // the rest of a tie or a gap may be in the other export
 			return
 		}
 		end := rapid.SampledFrom(rows).Draw(rt, "last row of the first export").hour
@@ -138,31 +150,56 @@ func TestLogCheckAgreesWithReplay(t *testing.T) {
 	})
 }
 
-// findingsOfCheck and findingsOfCluster list the forbidden steps and the findings of rules and timeouts, in the same form.
-func (s session) findingsOfCheck() (list []string) {
-	for _, row := range s.rows("found.csv") {
-		step := fmt.Sprint(row["case"], " ", row["time"], " ", row["action"], " ", row["to"])
-		if kind := row["finding"]; kind == "forbidden" || kind == "rule_broken" {
-			list = append(list, step+" is forbidden")
+// hasTies reports whether two rows of a case have the same hour, or the rows are in no order.
+func hasTies(rows []timedRow) bool {
+	latest := map[string]int{}
+	for _, row := range rows {
+		id, _, _ := strings.Cut(row.text, ",")
+		if hour, seen := latest[id]; seen && hour >= row.hour {
+			return true
 		}
-		if kind := row["finding"]; kind != "forbidden" && kind != "not_checked" {
-			list = append(list, step+": "+row["reason"])
-		}
+		latest[id] = row.hour
 	}
-	slices.Sort(list)
-	return slices.Compact(list)
+	return false
 }
 
-func (s session) findingsOfCluster(cases int64) (list []string) {
+// findingsOfCheck and findingsOfCluster list the forbidden steps and the findings of rules and timeouts, in the same form. They leave out
+// what is unchecked at the moments of possible deviations, which doubted has.
+func (s session) findingsOfCheck() (list []string, doubted map[string]bool) {
+	rows, doubted := s.rows("found.csv"), map[string]bool{}
+	for _, row := range rows {
+		if row["finding"] == "possible" {
+			doubted[row["case"]+" "+row["time"]] = true
+		}
+	}
+	for _, row := range rows {
+		moment, kind := row["case"]+" "+row["time"], row["finding"]
+		step := fmt.Sprint(moment, " ", row["action"], " ", row["to"])
+		if kind == "forbidden" || kind == "rule_broken" {
+			list = append(list, step+" is forbidden")
+		}
+		if kind == "rule_unchecked" && doubted[moment] || slices.Contains([]string{"forbidden", "not_checked", "possible"}, kind) {
+			continue
+		}
+		list = append(list, step+": "+row["reason"])
+	}
+	slices.Sort(list)
+	return slices.Compact(list), doubted
+}
+
+func (s session) findingsOfCluster(cases int64, doubted map[string]bool) (list []string) {
 	for c := range cases {
 		s.sh.mustRun(s.T, 0, "instance", "get", fmt.Sprint("c", c), "-o", "json")
 		for _, st := range decodeOutput[instance.InstanceHistoryJSON](s).History {
-			step := fmt.Sprint("c", c, " ", st.EventTime.Time().Format("2006-01-02T15:04:05Z"), " ", st.Action, " ", st.State)
+			moment := fmt.Sprint("c", c, " ", st.EventTime.Time().Format("2006-01-02T15:04:05Z"))
+			step := fmt.Sprint(moment, " ", st.Action, " ", st.State)
 			if st.Conformance == "forbidden" {
 				list = append(list, step+" is forbidden")
 			}
 			for _, f := range st.Findings {
-				list = append(list, step+": "+f.Explanation)
+				if !f.Withdrawn && (f.Kind != "rule_unchecked" || !doubted[moment]) {
+					list = append(list, step+": "+f.Explanation)
+				}
 			}
 		}
 	}

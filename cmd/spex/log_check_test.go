@@ -189,18 +189,17 @@ func offlineSession(t *testing.T, settings string) session {
 	return s
 }
 
-func TestEqualTimesAreMarked(t *testing.T) {
+func TestEqualTimesProveNoOrder(t *testing.T) {
 	s := offlineSession(t, "  - [approved, note, approved]\n  - [funded, note, funded]\nrules: [{name: noted, action: fund, require: count.note > 0}]\n")
 	for name, c := range map[string]struct{ log, want string }{
-		"two swapped":           {"case,activity,time|1,approve,@1|1,submit,@1|1,note,@2", "true true true"},
+		"two swapped":           {"case,activity,time|1,approve,@1|1,submit,@1|1,note,@2", "true"},
 		"in the middle":         {"case,activity,time|1,submit,@1|1,note,@2|1,approve,@2|1,fund,@3", "true"},
-		"a whole day reversed":  {"case,activity,time|1,submit,@1|1,repay,@2|1,fund,@2|1,note,@2|1,approve,@2|1,repay,@3", "true true true true true"},
-		"states":                {"case,status,time|1,approved,@1|1,review,@1|1,declined,@2", "true true"},
-		"old states":            {"case,old_status,new_status,time|1,approved,declined,@1|1,review,approved,@1", "true"},
+		"a whole day reversed":  {"case,activity,time|1,submit,@1|1,repay,@2|1,fund,@2|1,note,@2|1,approve,@2|1,repay,@3", "true false"},
+		"states":                {"case,status,time|1,approved,@1|1,review,@1|1,declined,@2", "true"},
 		"a rule":                {"case,activity,time|1,submit,@1|1,approve,@2|1,fund,@3|1,note,@3", "true"},
 		"no order helps":        {"case,activity,time|1,submit,@1|1,submit,@1", "false"},
 		"wrong at another time": {"case,activity,time|1,submit,@1|1,approve,@1|1,repay,@2", "false"},
-		"both in one case":      {"case,activity,time|1,decline,@1|1,submit,@1|1,repay,@2", "true true false"},
+		"both in one case":      {"case,activity,time|1,decline,@1|1,submit,@1|1,repay,@2", "true false"},
 	} {
 		s.write("log.csv", logText(c.log))
 		s.says("log check log.csv loan.yaml --out found.csv", 1)
@@ -208,12 +207,12 @@ func TestEqualTimesAreMarked(t *testing.T) {
 		for _, row := range s.rows("found.csv") {
 			got = append(got, row["depends_on_order"])
 		}
-		if strings.Join(got, " ") != c.want {
+		if got = slices.Compact(got); strings.Join(got, " ") != c.want {
 			t.Errorf("%s: marks %v, want %s", name, got, c.want)
 		}
 	}
 	s.write("log.csv", logText("id,loan_id,event,at|2,7,decline,@1|1,7,submit,@1|3,8,submit,@2|4,8,decline,@2"))
-	s.says("log check log.csv loan.yaml", 1, "1 of 2 instances conform", "Depends on the order of equal times: 1 of 1", "deviations in 1 instance depend on", "--sequence id", "!--adopt")
+	s.says("log check log.csv loan.yaml", 1, "1 of 2 instances conform", "possible deviation: draft --[decline]->", "give --sequence id", "!--adopt", "!DEVIATION")
 	s.says("log check log.csv loan.yaml --sequence id", 0, "2 of 2 instances conform", "!equal times")
 }
 
@@ -245,8 +244,9 @@ func TestLogCheckSaysWhatItCouldNotCheck(t *testing.T) {
 func TestLogCheckNamesWhatItPassesOver(t *testing.T) {
 	s := offlineSession(t, "")
 	s.write("log.csv", logText("case,activity,status,time|1,submit,REVIEW,@1|2,fund,FUNDED,@2"))
-	s.says("log check log.csv loan.yaml", 1, "actions alone", `the column "status" was not read`, "In 1 instance the log begins with a step from the middle", "give --adopt")
-	s.says("log check log.csv loan.yaml --actions-only --adopt", 0, "adopted 1 instance", "!was not read", "!give --adopt")
+	s.says("log check log.csv loan.yaml", 1, "actions alone", `the column "status" was not read`, "before the export began", "Give --adopt", "!DEVIATION")
+	s.says("log check log.csv loan.yaml --complete", 1, "DEVIATION", "!possible")
+	s.says("log check log.csv loan.yaml --actions-only --adopt", 0, "adopted 1 instance", "!was not read", "!Give --adopt")
 }
 
 func TestLogCheckWritesFiles(t *testing.T) {

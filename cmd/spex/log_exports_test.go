@@ -264,7 +264,7 @@ func TestShippedLogsThatNeedAdvice(t *testing.T) {
 	}
 
 	s.write("log", event+`{"order_id":"b","ev`+event+event+event)
-	s.says("log check log hire.yaml --skip-bad-lines", 0, "steps are missing")
+	s.says("log check log hire.yaml --skip-bad-lines", 1, "steps are missing")
 	s.says("ingest m.yaml --dry-run", 0, "cannot be read either: at least 2")
 }
 
@@ -330,7 +330,7 @@ func TestAnEventBehindAPrefixIsNoPlainMessage(t *testing.T) {
 	}
 	write("WARN " + charge)
 	s.says("log check log hire.yaml", 3, `"message" has an unknown prefix`, "jq -c '(.message")
-	s.says("log check log hire.yaml --skip-bad-lines", 0, "1 unreadable")
+	s.says("log check log hire.yaml --skip-bad-lines", 1, "1 unreadable")
 	write(`connecting with {"port":5432}`)
 	s.says("log check log hire.yaml", 0, "1 without an instance")
 }
@@ -527,7 +527,7 @@ b,return,2015-06-01T13:30:00Z,2015-06-01T12:20:00Z
 `)
 	s.says(replay, 1, "1 instance not checked", "may give another result", "replay all exports")
 	s.says("deviations --summary -o json", 0, `was of \"a\"`)
-	s.says(replay+" --timestamp occurred --prefix part", 1)
+	s.says(replay+" --timestamp occurred --prefix part --complete", 1)
 	s.says("deviations --fail-on-unchecked", 1, "was guessed")
 	s.says(replay+" --timestamp timestamp", 0)
 }

@@ -60,7 +60,7 @@ func TestLogCheckNotesOnlyDoubts(t *testing.T) {
 		t.Errorf("want only\n%s", want)
 	}
 	s.write("log.csv", logText(log+"|1,approve,2015-03-01 10:00,Europe/Berlin|2,submit,a,b,c"))
-	s.says("log check log.csv loan.yaml --skip-bad-lines", 0, "1 unreadable", "passed over (line 4)", "which came first is not certain", "read as actions alone")
+	s.says("log check log.csv loan.yaml --skip-bad-lines", 1, "1 unreadable", "passed over (line 4)", "which came first is not certain", "read as actions alone")
 	s.write("log.csv", logText("loan_id,activity|1,submit"))
 	s.says("log check log.csv loan.yaml", 0, "no times, so the steps keep the order of the file")
 }

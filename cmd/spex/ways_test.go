@@ -37,10 +37,11 @@ var waysIn = []struct {
 	take     func(*trip)
 	onlyLong bool
 }{
-	{"log check", func(p *trip) { p.logCheck().compare(p.T, p.workflows, lastHour, leeway{}) }, false},
+	{"log check", func(p *trip) { p.logCheck("--complete").compare(p.T, p.workflows, lastHour, leeway{}) }, false},
 	{"log check --adopt", (*trip).adopt, true},
 	{"replay", (*trip).replay, false},
 	{"HTTP", (*trip).post, false},
+	{"what a file leaves open", (*trip).openFile, false},
 	{"backfill", func(p *trip) { p.backfill(true) }, true},
 	{"backfill without begins", func(p *trip) { p.backfill(false) }, false},
 	{"backfill in two runs", func(p *trip) { p.repeat(true) }, true},
@@ -59,7 +60,7 @@ func TestEveryWayInFindsTheSame(t *testing.T) {
 		seed := *waysSeed + i
 		workflows := drawWorkflows(seed, 25)
 		var all sync.WaitGroup
-		// On a busy machine, twelve long ways at once leave each too little of a processor for inproc.Patience.
+		// On a busy machine, all long ways at once leave each too little of a processor for inproc.Patience.
 		places := make(chan struct{}, long.Pick(len(waysIn), 3))
 		for _, way := range waysIn {
 			if way.onlyLong && long.Pick(true, false) {
@@ -223,7 +224,7 @@ func (p *trip) adopt() {
 func (p *trip) replay() {
 	p.apply()
 	for _, w := range p.workflows {
-		p.spex(append([]string{"replay", p.write("log.jsonl", jsonLines(0, lastHour, w)), noGate, "--spec", w.name}, w.flags()...)...)
+		p.spex(append([]string{"replay", p.write("log.jsonl", jsonLines(0, lastHour, w)), noGate, "--spec", w.name, "--complete"}, w.flags()...)...)
 	}
 	p.expect(lastHour, leeway{})
 }

@@ -288,7 +288,7 @@ func (j *Judge) judgeAgain(rec *InstanceRecord, version *SpecVersionState, seq, 
 		replayedSeq: seq, rankOffset: int16(rank - seq), StepKind: plan.Kind, Admitted: true, StepPayload: stored.StepPayload, OrderEvidence: stored.OrderEvidence,
 		Arrived: stored.arrived(), Sourced: stored.HasFlag(FromSource), MissingCauses: stored.Extra.GetMissingCauses(), Causes: stored.Extra.GetCauses(),
 	}
-	req.Cause = in.History.LatestOf(req.Causes)
+	req.Cause, req.FromLog = in.History.LatestOf(req.Causes), stored.isExported()
 	j.Entry.Now = stored.Time
 	_ = j.JudgeStep(rec, version, plan.T, req) // never fails, since req.Admitted is set
 	st := in.History.At(seq)

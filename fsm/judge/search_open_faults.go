@@ -226,6 +226,9 @@ func (s *openFaultFinder) mayHaveRevealedMiss(f faultKey, i int) bool {
 // race, the specification lacks the action, the amounts break the rule in any case, or all steps that matter have a proved order. A false
 // result proves nothing.
 func (s *openFaultFinder) isFaultInAnyOrder(f faultKey, i int) bool {
+	if st := s.steps[i].Step; st.isInLargeTie() {
+		return f.kind == ledger.Step && !st.isDerived() && !s.version.Table().HasAction(st.T.Action)
+	}
 	if s.races == 0 || s.mayHaveMissingSteps() {
 		return s.races == 0
 	}

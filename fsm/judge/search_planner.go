@@ -197,6 +197,9 @@ func (a *orderSearchAttempt) storedOrder(arranged []int) (order []int) {
 // has it searched again.
 func (a *orderSearchAttempt) proofHolds(finder *openFaultFinder, f faultKey, reached int) bool {
 	i := finder.index(f.seq)
+	if i >= 0 && finder.steps[i].isInLargeTie() {
+		return false
+	}
 	if !a.busy || i < 0 {
 		return true
 	}

@@ -110,6 +110,9 @@ func (r *recentSteps) firstFrom(rank uint64) int {
 // does, and their times are close or their clocks may be wrong.
 func (r *recentSteps) unordered(i, k int) bool {
 	a, b := &r.steps[i], &r.steps[k]
+	if a.isExported() && b.isExported() {
+		return a.isTiedWith(&b.OrderEvidence)
+	}
 	if b.when.Time < a.when.Time {
 		a, b = b, a
 	}

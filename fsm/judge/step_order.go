@@ -363,6 +363,9 @@ type closeStepCriteria struct {
 // IsCloseTo reports whether the times of two steps fail to prove their order. Either they are nearly the same and the steps may have raced,
 // or a clock may be wrong (mayBeSkewed).
 func (st *Step) IsCloseTo(o *Step, c closeStepCriteria) bool {
+	if st.isExported() && o.isExported() {
+		return st.isTiedWith(&o.OrderEvidence)
+	}
 	return st.timesProveNoOrder(o, c) && !st.takenInTurn(o, c) || st.mayBeSkewed(o, c)
 }
 
@@ -464,6 +467,8 @@ func (st *Step) sameReporter(o *Step) bool {
 func (st *Step) whyUnordered(o *Step, c closeStepCriteria) string {
 	bothVersioned := st.Source == ProgramVersionSource && o.Source == ProgramVersionSource
 	switch near := st.IsCloseTo(o, c); {
+	case st.isTiedWith(&o.OrderEvidence):
+		return possible.EqualTimes
 	case st.logLeavesOpen(o):
 		return possible.NoLogPlace
 	case !near && (st.hasSourceTolerance() || o.hasSourceTolerance()):

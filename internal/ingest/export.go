@@ -19,7 +19,6 @@ import (
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/wire/protocol"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -74,8 +73,6 @@ type spooledStep struct {
 	hasVersion, isMark, hasList bool
 	// begins is set if the step claims the beginning of its instance, and hasWholeHistory if all steps do.
 	begins, hasWholeHistory bool
-	// isTied is set if the step has the time of its neighbour, and nothing proves their order.
-	isTied bool
 	// isAdrift is set for a mark whose time is unreadable, and whose line tells nothing of its place.
 	isAdrift bool
 }
@@ -101,7 +98,7 @@ func (d *direction) see(before, s spooledStep) {
 	}
 }
 
-// order returns 1 if nearly all of a file has the oldest first, -1 if the newest, and 0 if its lines prove no order of equal times.
+// order returns 1 if nearly all of a file has the oldest first, -1 if the newest, and 0 if its lines have no order.
 func (in *exportInput) order() int {
 	const few = 20 // one in so many, as in package eventlog
 	switch d := cmp.Or(in.ofInstances, in.ofAll); {
@@ -281,27 +278,10 @@ func (e *Export) sort(steps []spooledStep, skew mapping.ClockSkew) []spooledStep
 		}
 		return cmp.Compare(a.time, b.time)
 	})
-	if !byVersion {
-		e.markTies(steps)
-	}
 	if !byVersion && time.Duration(back) < skew.Allowed {
 		e.leaveToClocks(steps)
 	}
 	return spreadMarks(steps)
-}
-
-// markTies marks each run of sorted steps with one time, unless their lines prove their order.
-func (e *Export) markTies(steps []spooledStep) {
-	for len(steps) > 0 {
-		n, isTied := 1, false
-		for ; n < len(steps) && steps[n].time == steps[0].time; n++ {
-			isTied = isTied || e.writerOf(steps[n]) != e.writerOf(steps[0])
-		}
-		for i := range n {
-			steps[i].isTied = isTied
-		}
-		steps = steps[n:]
-	}
 }
 
 // maxLeftToClocks is the most steps of an instance that the cluster can be trusted to sort, in whatever order they come.
@@ -362,14 +342,6 @@ func spreadMarks(steps []spooledStep) (spread []spooledStep) {
 	return append(spread, adrift...)
 }
 
-// writerOf returns a number that two steps share if the order of their lines decides between equal times.
-func (e *Export) writerOf(s spooledStep) int {
-	if e.inputs[s.input].order() == 0 {
-		return -int(s.record)
-	}
-	return int(s.input)
-}
-
 // sendExport queues the steps that the Export has kept.
 func (p *Pipeline) sendExport(ctx context.Context) error {
 	e := p.Export
@@ -415,9 +387,6 @@ func (p *Pipeline) sendRecord(ctx context.Context, spooled []spooledStep, number
 		}
 		if s.isAdrift { // or its copies would count once
 			step.RequestId = ""
-		}
-		if s.isTied && step.Sender.GetReplica() == "" { // Spex tries both orders for the steps of two processes
-			step.Sender = &typesv1.Sender{Replica: strconv.Itoa(p.Export.writerOf(s))}
 		}
 		steps[i] = step
 	}

@@ -75,6 +75,16 @@ func (c Counts) Skipped() bool {
 	return slices.ContainsFunc(c.Passed, func(p Passed) bool { return p.Reason != Header && p.Reason != Empty && p.Reason != Continuation })
 }
 
+// Unreadable returns how many events were passed over because the file is damaged.
+func (c Counts) Unreadable() (n int) {
+	for _, p := range c.Passed {
+		if p.Reason == Bad || p.Reason == Misplaced {
+			n += p.Count
+		}
+	}
+	return n
+}
+
 // pass counts n that were passed over, from a line on.
 func (c *Counts) pass(why Reason, n, line int) {
 	if n <= 0 {

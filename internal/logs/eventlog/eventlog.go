@@ -65,6 +65,9 @@ type Case struct {
 	FormerIDs []string
 	// ZoneDoubt is a sentence for the user if an event of the case has a zone that is not known, and no option says what it means.
 	ZoneDoubt string
+	// Unreadable counts the lines of a table that Options.SkipBadLines has passed over, and that may be events of the case: for each event
+	// those right before it, and then those after the last. It is nil if the table has none.
+	Unreadable []uint32
 }
 
 // Begin is how a case began: the event with the activity spec.Initialisation. Case.Events
@@ -200,6 +203,8 @@ const (
 
 // Log is an open log. It is not safe for concurrent use.
 type Log struct {
+	// badLines has the lines that Options.SkipBadLines has passed over, in ascending order.
+	badLines []int
 	name     string
 	opts     Options
 	close    []io.Closer

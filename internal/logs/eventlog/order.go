@@ -226,6 +226,7 @@ func (s *tableSource) whole(c *tableCase, b *byCase, n int, form forms) (Case, e
 			}
 		}
 	}
+	out.Unreadable = s.unreadableAround(out.Events, b.newestFirst)
 	return out, nil
 }
 

@@ -150,13 +150,16 @@ type lack struct {
 func (s *tableSource) irregular(row []string, line int, id, activity string) (Reason, error) {
 	_, isCSV := s.table.(*csvTable) // a sheet has no empty cells at the end of a row
 	untimed := s.timestamp(row) == ""
+	_, known := s.byCase[id]
+	isShort := isCSV && len(row) <= s.lastNeeded()
+	isCut := known && isShort
 	switch {
 	case s.isShifted(row):
 		return "", s.log.fail(line, nil, "the record has the fields of the header only if its double quotes are text", hintStray)
 	case isBlank(row):
 		s.log.notes.count("1 empty row was passed over", "%d empty rows were passed over", line)
 		return Empty, nil
-	case activity == "" && (id == "" || untimed):
+	case activity == "" && (id == "" || untimed && !isCut):
 		s.log.notes.count("1 row without an activity and an instance or time was passed over, such as a total",
 			"%d rows without an activity and an instance or time were passed over, such as totals", line)
 		return Remark, nil
@@ -164,7 +167,7 @@ func (s *tableSource) irregular(row []string, line int, id, activity string) (Re
 		s.log.notes.count("1 row without an instance and a time was passed over, such as a total",
 			"%d rows without an instance and a time were passed over, such as totals", line)
 		return Remark, nil
-	case len(row) > s.width && !isBlank(row[s.width:]), isCSV && len(row) <= s.lastNeeded():
+	case len(row) > s.width && !isBlank(row[s.width:]), isShort:
 		if !s.log.opts.SkipBadLines {
 			return "", s.wrongFields(line, len(row))
 		}
@@ -176,6 +179,7 @@ func (s *tableSource) irregular(row []string, line int, id, activity string) (Re
 
 // noteBad tells about a line that Options.SkipBadLines passes over.
 func (l *Log) noteBad(line int) {
+	l.badLines = append(l.badLines, line)
 	l.notes.count("1 line cannot be read and was passed over", "%d lines cannot be read and were passed over", line)
 }
 

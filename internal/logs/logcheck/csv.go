@@ -39,7 +39,7 @@ func (c *CSV) Add(res *Result) error {
 		}
 		err := c.write([]string{
 			safetext.Cell(f.Case), strconv.Itoa(f.Line), at, string(f.Kind), safetext.Cell(f.Step.From), safetext.Cell(f.Step.Action), safetext.Cell(f.Step.To), safetext.Cell(f.Rule),
-			strconv.FormatBool(f.Tied), safetext.Cell(steptext.Prose(f.Reason)), safetext.Cell(f.File), safetext.Cell(f.Spec),
+			strconv.FormatBool(f.DependsOnOrder()), safetext.Cell(steptext.Prose(f.Reason)), safetext.Cell(f.File), safetext.Cell(f.Spec),
 		})
 		if err != nil {
 			return err

@@ -2,6 +2,7 @@ package logcheck
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spexio/spex/fsm"
@@ -31,6 +32,8 @@ const (
 	Timeout Kind = "timeout"
 	// Unchecked: a rule could not be checked at the step.
 	Unchecked Kind = "rule_unchecked"
+	// Possible: the step has a fault that another order or a missing step would explain.
+	Possible Kind = "possible"
 	// Refused: the event cannot be a step. It and the later events of its case are not checked. With a mapping, it is
 	// any record or step without a verdict, and the check goes on.
 	Refused Kind = "not_checked"
@@ -41,7 +44,7 @@ const (
 var kindsOfReports = map[typesv1.ReportKind]Kind{rules.Broken: Broken, rules.Overdue: Overdue, rules.Timeout: Timeout, rules.Unchecked: Unchecked}
 
 // Deviates reports whether findings of the kind show that a case does not conform.
-func (k Kind) Deviates() bool { return k != Unchecked && k != Refused && k != Rivalled }
+func (k Kind) Deviates() bool { return k == Forbidden || k == Broken || k == Overdue || k == Timeout }
 
 // Finding is one thing that is wrong with an event, or that could not be checked.
 type Finding struct {
@@ -66,10 +69,13 @@ type Finding struct {
 	Possible *typesv1.PossibleDeviation
 	// Origin is the forbidden step that led the case astray, if this one is forbidden only for that.
 	Origin *model.Transition
-	// Tied is set if another order of events with equal times avoids the finding, and gives the case fewer.
-	Tied bool
 	// Existing is set if it is about Plan.Past.
 	Existing bool
+}
+
+// DependsOnOrder reports whether the finding is a possible deviation that another order of the steps may avoid.
+func (f Finding) DependsOnOrder() bool {
+	return f.Possible != nil && possible.OutcomeOf(f.Possible) == ledger.OrderUnknown
 }
 
 // Events counts events by conformance.
@@ -100,8 +106,8 @@ type Result struct {
 	Repeats  Repeats
 	Adopted  bool
 	Findings []Finding
-	// Early is set if the first event is forbidden, although the specification has it elsewhere.
-	Early bool
+	// Gaps has the gaps that explain faults of the case.
+	Gaps Gaps
 	// bare is that of its Plan.
 	bare bool
 	// steps counts the checked steps as a cluster does.
@@ -111,7 +117,7 @@ type Result struct {
 // Judge checks cases, one at a time, in a shard of its own. It is not safe for concurrent use.
 type Judge struct {
 	reading *Reading
-	// trial has the traffic of the log. Other orders of equal times are tried in spare.
+	// trial has the traffic of the log. Cases with gaps or rival columns are judged again in spare.
 	trial, spare *fsm.Trial
 	timed        bool
 	// variants is nil if each case must be stored.
@@ -132,21 +138,16 @@ func NewJudge(r *Reading) (j *Judge, err error) {
 
 // Check judges a case. The log is complete until end, which is zero if it has no times.
 func (j *Judge) Check(c eventlog.Case, end time.Time) Result {
-	res := j.check(j.trial, c, end)
-	if len(res.Findings) > 0 && len(c.Events) > 0 {
-		j.markTied(c, end, res.Findings)
-		first := res.Findings[0]
-		res.Early = first.Kind == Forbidden && !first.Tied && first.Line == c.Events[0].Line && c.Begin == nil && !res.Adopted && j.reading.fromTheMiddle(&c.Events[0])
-	}
+	res := j.withGaps(c, end, j.check(j.trial, c, Gaps{}, end))
 	res.Findings = append(res.Findings, j.checkRivals(c, end, res.Findings)...)
 	return res
 }
 
-func (j *Judge) check(trial *fsm.Trial, c eventlog.Case, end time.Time) Result {
+func (j *Judge) check(trial *fsm.Trial, c eventlog.Case, gaps Gaps, end time.Time) Result {
 	p := j.reading.Plan(c)
-	res := Result{Adopted: p.Start.Adopted, bare: p.Bare()}
+	res := Result{Adopted: p.Start.Adopted, Gaps: gaps, bare: p.Bare()}
 	before := trial.Reports()
-	stored, refusal := j.judge(trial, &p, end, func(s *fsm.Checked) {
+	stored, refusal := j.judge(trial, &p, RowsOf(&p, gaps), end, func(s *fsm.Checked) {
 		if many := int(trial.Reports() - before); res.Findings == nil && many > maxCaseFindings/10 {
 			res.Findings = make([]Finding, 0, many+1) // to let it grow would take five times the memory
 		}
@@ -171,15 +172,15 @@ func (j *Judge) check(trial *fsm.Trial, c eventlog.Case, end time.Time) Result {
 }
 
 // judge calls visit for the steps of a plan that are not ok or have findings. Its results are those of store.
-func (j *Judge) judge(trial *fsm.Trial, p *Plan, end time.Time, visit func(*fsm.Checked)) (stored int, refusal string) {
-	steps, known := j.variants.find(p)
+func (j *Judge) judge(trial *fsm.Trial, p *Plan, rows Rows, end time.Time, visit func(*fsm.Checked)) (stored int, refusal string) {
+	steps, known := j.variants.find(p, rows)
 	if known {
 		for i := range steps {
 			visit(&steps[i])
 		}
 		return len(p.Steps) + 1, ""
 	}
-	switch stored, refusal = j.store(trial, p); {
+	switch stored, refusal = j.store(trial, p, rows); {
 	case stored == 0:
 	case refusal != "":
 		trial.End(0, visit)
@@ -200,7 +201,7 @@ const maxCaseFindings = 10_000
 const tooManyFindings = "the check of an instance ends after about 10,000 deviations and unchecked rules: if it has the steps of many instances, name another column with --case"
 
 // store stores the steps of a plan as a cluster would. It returns their number, with the first one, and why the next is refused.
-func (j *Judge) store(trial *fsm.Trial, p *Plan) (stored int, refusal string) {
+func (j *Judge) store(trial *fsm.Trial, p *Plan, rows Rows) (stored int, refusal string) {
 	const outOfRange = "the time is out of range: times from 1678 to 2261 can be kept"
 	if !storable(p.Start.Time) {
 		return 0, outOfRange
@@ -225,12 +226,16 @@ func (j *Judge) store(trial *fsm.Trial, p *Plan) (stored int, refusal string) {
 			}
 		}
 		step.Action, step.ToState, step.EventTime, step.Data, step.Observation = s.Action, s.To, nanos(at), string(p.Data(i)), nil
+		step.ExportRow = rows.At(i)
 		if s.Action == "" {
 			step.Observation, j.observed.FromState = &j.observed, s.From
 		}
 		if err := trial.Step(step); err != nil {
 			return i + 1, err.Message
 		}
+	}
+	if row := rows.At(len(p.Steps)); row != nil {
+		_ = trial.Step(&statev1.Step{ToState: trial.State(), Observation: &statev1.Observation{}, ExportRow: row}) // no step, and never refused
 	}
 	return len(p.Steps) + 1, ""
 }
@@ -279,7 +284,34 @@ func (res *Result) add(p *Plan, s *fsm.Checked) {
 	}
 	at := p.finding(s.Seq)
 	at.Step = model.Transition{From: s.From, Action: s.Action, To: s.State}
+	first := len(res.Findings)
 	res.AddVerdict(at, s.Forbidden, s.Origin, s.Findings.List(), s.PossibleDeviations())
+	for _, d := range s.PossibleDeviations() {
+		if !possible.IsUnnamed(d) {
+			res.addPossible(first, possibleAt(at, d))
+		}
+	}
+}
+
+// addPossible adds the finding for a possible deviation, in place of the one that only calls its step unchecked. The findings of that step
+// begin at the index first. A rule that is possibly broken keeps its unchecked finding.
+func (res *Result) addPossible(first int, f Finding) {
+	i := slices.IndexFunc(res.Findings[first:], func(old Finding) bool { return old.Kind == Unchecked && old.Rule == f.Rule })
+	switch {
+	case i < 0:
+		res.Findings = append(res.Findings, f)
+	case f.Rule == "" || res.Findings[first+i].Possible == nil:
+		res.Findings[first+i] = f
+	}
+}
+
+// possibleAt returns the finding for a possible deviation of the step that at describes.
+func possibleAt(at Finding, d *typesv1.PossibleDeviation) Finding {
+	at.Kind, at.Rule, at.Possible, at.Reason = Possible, d.GetRule(), d, strings.TrimSpace(d.GetExplanation()+" "+d.GetWhy())
+	if t := d.GetTransition(); d.GetKind() == ledger.Step && t != nil {
+		at.Step = transitionOf(t)
+	}
+	return at
 }
 
 // AddVerdict adds the findings of the step that at describes. forbidden says why its transition is forbidden, or is empty.

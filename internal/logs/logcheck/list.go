@@ -33,6 +33,8 @@ func (s *Summary) Caption(g *Group) string {
 			return "not checked: " + f.Step.Action
 		}
 		return "rule " + f.Rule + ": unchecked"
+	case Possible:
+		return "possible deviation: " + f.Possible.GetTitle()
 	case Rivalled:
 		return "depends on a guessed column"
 	case Refused:

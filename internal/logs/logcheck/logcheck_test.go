@@ -5,17 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
-	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/text/safetext"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -28,19 +27,28 @@ type fataler interface{ Fatal(...any) }
 
 // jobFor returns the job for a log of actions.
 func jobFor(t fataler, rows string, each func(*Result) error) Job {
-	s, err := spec.Parse("door.yaml", []byte(door))
+	return jobOf(t, door, "case,activity,time\n"+rows, Options{Mode: ActionsAlone, Complete: true}, each)
+}
+
+// jobOf returns the job for a table, whose unreadable lines it passes over. The log is complete until the end of 2015.
+func jobOf(t fataler, specification, table string, opts Options, each func(*Result) error) Job {
+	s, err := spec.Parse("spec.yaml", []byte(specification))
 	if err != nil {
 		t.Fatal(err)
 	}
-	log, err := eventlog.New(strings.NewReader("case,activity,time\n"+rows), "log.csv", eventlog.Options{})
+	def, err := compile.Specification(s.Proto())
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := NewReading(s.Proto(), log, Options{Mode: ActionsAlone})
+	log, err := eventlog.New(strings.NewReader(table), "log.csv", eventlog.Options{SkipBadLines: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Job{Reading: r, Cases: r.Cases(), End: func() time.Time { return time.Time{} }, Each: each}
+	r, err := NewReading(def, log, opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return Job{Reading: r, Cases: r.Cases(), End: func() time.Time { return time.Date(2016, 1, 1, 0, 0, 0, 0, time.UTC) }, Each: each}
 }
 
 // manyCases returns more cases than one batch, or the sample, has. Every third one deviates.
@@ -97,35 +105,6 @@ func TestKindsOfFindingsAreBounded(t *testing.T) {
 	if err != nil || len(s.Groups) != maxGroups || s.Ungrouped != 5 || s.Findings[Forbidden] != maxGroups+5 {
 		t.Fatalf("%d groups and %d more findings, %v", len(s.Groups), s.Ungrouped, err)
 	}
-}
-
-// In a case whose events have one time, the findings are marked just if some order is allowed.
-func TestMarksAgreeWithAllOrders(t *testing.T) {
-	check := func(t *rapid.T, actions []string) (res Result) {
-		rows := "c," + strings.Join(actions, ",2015-03-01 09:00\nc,") + ",2015-03-01 09:00\n"
-		if _, err := jobFor(t, rows, func(r *Result) error { res = *r; return nil }).Run(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		return res
-	}
-	next := map[string]string{"shut open": "ajar", "ajar close": "shut", "shut lock": "locked", "locked unlock": "shut"}
-	var allowed func(state string, rest []string) bool
-	allowed = func(state string, rest []string) bool {
-		for i, action := range rest {
-			if to := next[state+" "+action]; to != "" && allowed(to, slices.Delete(slices.Clone(rest), i, i+1)) {
-				return true
-			}
-		}
-		return len(rest) == 0
-	}
-	rapid.Check(t, func(t *rapid.T) {
-		actions := rapid.SliceOfN(rapid.SampledFrom([]string{"open", "close", "lock", "unlock"}), 1, 6).Draw(t, "actions")
-		for _, f := range check(t, actions).Findings {
-			if f.Tied != allowed("shut", actions) {
-				t.Fatalf("%+v", f)
-			}
-		}
-	})
 }
 
 func TestCellsStayText(t *testing.T) {

@@ -31,7 +31,7 @@ func NewPlanJudge(def *typesv1.Specification) (j *Judge, err error) {
 // CheckPlan returns the findings of a plan that is complete until end. One of the kind Refused is the last.
 func (j *Judge) CheckPlan(p *Plan, end time.Time) []Finding {
 	var res Result
-	if _, refusal := j.judge(j.trial, p, end, func(s *fsm.Checked) { res.add(p, s) }); refusal != "" {
+	if _, refusal := j.judge(j.trial, p, Rows{}, end, func(s *fsm.Checked) { res.add(p, s) }); refusal != "" {
 		res.Findings = append(res.Findings, Finding{Case: p.ID, Kind: Refused, Reason: refusal})
 	}
 	return res.Findings

@@ -36,6 +36,8 @@ type Options struct {
 	ActivityNamed, OldStateNamed bool
 	// Adopt adopts each case that may have begun before the log, as spex ingest does.
 	Adopt bool
+	// Complete is set if the user has said that no case began before the log.
+	Complete bool
 	// EndGiven is set if the user has said until when the log is complete.
 	EndGiven bool
 }
@@ -89,6 +91,10 @@ func (r *Reading) Cases() iter.Seq2[eventlog.Case, error] {
 	return func(yield func(eventlog.Case, error) bool) {
 		var first []eventlog.Case
 		var sample []eventlog.Event
+		pass := func(c eventlog.Case, err error) bool {
+			r.sortTies(&c)
+			return yield(c, err)
+		}
 		flush := func() bool {
 			if err := r.decide(sample); err != nil {
 				yield(eventlog.Case{}, err)
@@ -97,7 +103,7 @@ func (r *Reading) Cases() iter.Seq2[eventlog.Case, error] {
 			r.castRivals(first)
 			waiting := first
 			first, sample = nil, nil
-			return !slices.ContainsFunc(waiting, func(c eventlog.Case) bool { return !yield(c, nil) })
+			return !slices.ContainsFunc(waiting, func(c eventlog.Case) bool { return !pass(c, nil) })
 		}
 		for c, err := range r.log.Cases() {
 			if r.mode == "" && err == nil {
@@ -105,7 +111,7 @@ func (r *Reading) Cases() iter.Seq2[eventlog.Case, error] {
 				if max(len(first), len(sample)) >= sampleEvents && !flush() {
 					return
 				}
-			} else if len(first) > 0 && !flush() || !yield(c, err) || err != nil {
+			} else if len(first) > 0 && !flush() || !pass(c, err) || err != nil {
 				return
 			}
 		}

@@ -179,8 +179,8 @@ func (j *Judge) checkRivals(c eventlog.Case, end time.Time, found []Finding) (do
 		if !end.IsZero() && !reading.opts.EndGiven {
 			otherEnd = end.Add(v.Later)
 		}
-		second := Judge{reading: &reading, timed: j.timed}
-		f, changed := firstDifference(found, second.check(j.spare, other, otherEnd).Findings)
+		second := Judge{reading: &reading, spare: j.spare, timed: j.timed}
+		f, changed := firstDifference(found, second.withGaps(other, otherEnd, second.check(j.spare, other, Gaps{}, otherEnd)).Findings)
 		if changed {
 			doubts = append(doubts, Finding{Case: c.ID, Line: f.Line, Time: f.Time, Step: f.Step, Kind: Rivalled, Reason: j.reading.question(as, v.Rival, "gives")})
 		}

@@ -66,12 +66,6 @@ func (r *Reading) firstRecord(e *eventlog.Event) lookup.FirstRecord {
 	return first
 }
 
-// fromTheMiddle reports whether the specification has an event, but not as the first of a case.
-func (r *Reading) fromTheMiddle(e *eventlog.Event) bool {
-	b := r.beginnings.Of(r.firstRecord(e))
-	return b.Age == lookup.IsOlder && len(b.Transitions) > 0
-}
-
 // likelyState chooses among the states in which ways begin: the one from which the specification allows most of the first events. Of
 // equals it takes the one before which most can have happened, so that rules assume least. It returns "" without ways.
 func (r *Reading) likelyState(ways []model.Transition, events []eventlog.Event) (best string) {

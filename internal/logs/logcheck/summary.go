@@ -26,12 +26,10 @@ const maxGroups = 10_000
 type Summary struct {
 	// Cases is the sum of the next three. Incomplete counts those that do not deviate, but have an event or a rule that was not checked.
 	Cases, Conforming, Deviating, Incomplete int64
-	// Adopted counts the cases that began before the log, and Early those with Result.Early.
-	Adopted, Early int64
-	// Tied counts the cases with a deviation that depends on the order of equal times.
-	Tied    int64
-	Events  Events
-	Repeats Repeats
+	// Adopted counts the cases that began before the log, and Unordered those with a finding that depends on the order of steps.
+	Adopted, Unordered int64
+	Events             Events
+	Repeats            Repeats
 	// Findings counts them by kind, also those in no group.
 	Findings map[Kind]int64
 	// Groups has deviations first, and then the most frequent. Ungrouped counts the findings beyond maxGroups.
@@ -59,10 +57,10 @@ type caseCount struct{ n, last int64 }
 
 // Group has the findings of one kind about one transition, rule or state, for which one entry of the list stands.
 type Group struct {
-	// Example is the first finding that does not depend on the order of equal times, or else the first.
+	// Example is the first finding.
 	Example Finding
-	// Tied counts those of the findings that depend on that order. Consequences counts the later steps that have them as their origin.
-	Findings, Cases, Tied, Consequences int64
+	// Consequences counts the later steps that have one of the findings as their origin.
+	Findings, Cases, Consequences int64
 	// last is the number of the result that counted last.
 	last int64
 }
@@ -81,6 +79,8 @@ func keyOf(f *Finding) groupKey {
 		return groupKey{kind: Forbidden, step: *f.Origin}
 	case f.Kind == Rivalled:
 		return groupKey{kind: Rivalled, reason: f.Reason}
+	case f.Kind == Possible:
+		return groupKey{kind: Possible}
 	case f.Title != "":
 		return groupKey{kind: f.Kind, reason: f.Title}
 	case f.Rule != "":
@@ -105,18 +105,14 @@ func oneIf(b bool) int64 {
 	return 0
 }
 
-// Tied reports whether a deviation of the case depends on the order of equal times.
-func (res *Result) Tied() bool {
-	return slices.ContainsFunc(res.Findings, func(f Finding) bool { return f.Tied })
-}
-
 // Add counts a case.
 func (s *Summary) Add(res *Result) {
 	s.Cases, s.bare = s.Cases+1, s.bare+oneIf(res.bare)
 	s.steps, s.results = s.steps+res.steps, s.results+1
 	s.Events.add(res.Events)
 	s.Repeats.Add(res.Repeats)
-	s.Adopted, s.Early, s.Tied = s.Adopted+oneIf(res.Adopted), s.Early+oneIf(res.Early), s.Tied+oneIf(res.Tied())
+	s.Adopted += oneIf(res.Adopted)
+	s.Unordered += oneIf(slices.ContainsFunc(res.Findings, Finding.DependsOnOrder))
 	switch {
 	case deviations(res.Findings) > 0:
 		s.Deviating++
@@ -164,11 +160,9 @@ func (s *Summary) addFinding(f *Finding) {
 	case g == nil:
 		g = &Group{Example: *f}
 		s.groups[key], s.Groups = g, append(s.Groups, g)
-	case g.Example.Tied && !f.Tied:
-		g.Example = *f
 	}
 	isNewCase := g.last != s.results && f.Case != ""
-	g.Findings, g.Tied, g.Cases, g.last = g.Findings+1, g.Tied+oneIf(f.Tied), g.Cases+oneIf(isNewCase), s.results
+	g.Findings, g.Cases, g.last = g.Findings+1, g.Cases+oneIf(isNewCase), s.results
 }
 
 // CasesOf returns how many cases have a finding of a kind about a rule.

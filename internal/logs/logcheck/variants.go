@@ -20,12 +20,13 @@ type variants struct {
 }
 
 // find returns the steps of a plan that are not ok, if it is known.
-func (v *variants) find(p *Plan) (steps []fsm.Checked, known bool) {
+func (v *variants) find(p *Plan, rows Rows) (steps []fsm.Checked, known bool) {
 	if v == nil {
 		return nil, false
 	}
-	key := append(append(v.last[:0], byte(oneIf(p.Start.Adopted))), p.Start.State...)
-	if v.last = key[:0]; !storable(p.Start.Time) {
+	key := append(append(v.last[:0], byte(oneIf(p.Start.Adopted)), byte(oneIf(rows.gaps.Start))), p.Start.State...)
+	v.last = key[:0]
+	if !storable(p.Start.Time) || rows.gaps.Unreadable {
 		return nil, false
 	}
 	for i, s := range p.Steps {
@@ -34,6 +35,9 @@ func (v *variants) find(p *Plan) (steps []fsm.Checked, known bool) {
 		}
 		for _, name := range [...]string{s.From, s.Action, s.To} {
 			key = append(append(key, 0xff), name...) // no name has this byte: names are UTF-8
+		}
+		if rows.HasTies() && rows.ties[i].size > 1 && rows.ties[i].start < i {
+			key = append(key, 0xfe)
 		}
 	}
 	v.last = key

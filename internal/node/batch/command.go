@@ -28,6 +28,7 @@ func (m *Command) Of(r *spexv1.TransitionRequest, specs []string) *statev1.Comma
 		RequestId: r.GetRequestId(), ExpectedSeq: r.GetExpectedSeq(), EventTime: UnixNanos(r.GetEventTime()), Incarnation: r.GetIncarnation(), After: r.GetAfter(),
 		Specs: specs, Data: string(rules.DataOf(r.GetData())), QuietUntil: UnixNanos(r.GetQuietUntil()), DoubtMillis: r.GetDoubtMillis(),
 		Stamp: string(provenance.OfProcess(r.GetSender(), r.GetProcess(), r.GetTraceId(), r.GetTransaction())), Version: r.Version,
+		ExportRow: r.GetExportRow(),
 	}
 	if protocol.Observed(r) {
 		observe(&m.step, &m.observation, r)

@@ -15,6 +15,8 @@ const (
 	IDClash = "id_clash"
 	// LostCommit is also the reason for undone steps, which the history has and their database has lost.
 	LostCommit = "lost_commit"
+	// ExportStart is for the steps that an instance may have had before its export began.
+	ExportStart = "export_start"
 )
 
 // Why rules have not seen a step, although the instance has no entry for a missing step. The values are stored, and users see them.
@@ -51,6 +53,10 @@ var reasonTexts = map[string]struct{ why, cure string }{
 	IDClash: {
 		"may belong to an instance of another specification, which could not begin with the same id",
 		"give the instances of each specification ids of their own, for example by a prefix",
+	},
+	ExportStart: {
+		"may have happened before the export began",
+		"give --adopt if instances began before the export, or --complete if it has the beginning of each",
 	},
 	Adoption: {
 		"may have happened before the instance was adopted",

@@ -22,6 +22,7 @@ const (
 	Clocks       = "clocks"
 	SourceClock  = "source_clock"
 	SearchLimit  = "search_limit"
+	EqualTimes   = "equal_times"
 	NoLogPlace   = "no_log_place"
 )
 
@@ -30,8 +31,11 @@ const (
 // goes to the end of its list, and a list has at most 15. The reasons of recorded missing steps, such as refused, share the cause 0, since
 // an instance may have several of them for one fault.
 var keyedReasons = map[ledger.Outcome][]string{
-	ledger.OrderUnknown: {CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock, SearchLimit, NoLogPlace},
-	ledger.LacksStep:    {missingstep.Adoption, missingstep.Gap, missingstep.Missed, missingstep.NoKey, missingstep.NoAction, missingstep.Repeated, missingstep.Mock, missingstep.Migration, missingstep.Rollout, missingstep.Unseen, missingstep.LostCommit},
+	ledger.OrderUnknown: {CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock, SearchLimit, NoLogPlace, EqualTimes},
+	ledger.LacksStep: {
+		missingstep.Adoption, missingstep.Gap, missingstep.Missed, missingstep.NoKey, missingstep.NoAction, missingstep.Repeated,
+		missingstep.Mock, missingstep.Migration, missingstep.Rollout, missingstep.Unseen, missingstep.LostCommit, missingstep.ExportStart,
+	},
 }
 
 const (

@@ -13,6 +13,9 @@ import (
 
 const sendVersions = "Send the version of the database row with each step, so that Spex knows their order."
 
+// NumberRows is the remedy if the order of rows in an export is unknown.
+const NumberRows = "Export a column that numbers the rows, and name it with --sequence."
+
 // orderWords has two sentences for each reason why the order of steps is unknown: the explanation, and the one thing that would decide it.
 var orderWords = map[string]struct{ why, remedy string }{
 	CloseSteps: {
@@ -40,6 +43,10 @@ var orderWords = map[string]struct{ why, remedy string }{
 		"For flattened rows, add name, db, source.ts_ms and these to add.fields: gtid, file, pos and server_id for MySQL and MariaDB, " +
 			"source.ts_us and lsn for PostgreSQL, commit_lsn for SQL Server, ord for MongoDB; " +
 			"after a failover, or with another connector, compare the instance with your own records.",
+	},
+	EqualTimes: {
+		"The steps would be correct in another order, and they have the same time in their export.",
+		NumberRows,
 	},
 	SearchLimit: {
 		"The steps may be correct in another order, but there were too many orders to try.",

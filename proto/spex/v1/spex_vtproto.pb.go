@@ -51,6 +51,18 @@ func (m *TransitionRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ExportRow != nil {
+		size, err := m.ExportRow.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x5a
+		i--
+		dAtA[i] = 0xd2
+	}
 	if len(m.Process) > 0 {
 		i -= len(m.Process)
 		copy(dAtA[i:], m.Process)
@@ -1844,6 +1856,10 @@ func (m *TransitionRequest) SizeVT() (n int) {
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.ExportRow != nil {
+		l = m.ExportRow.SizeVT()
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3554,6 +3570,42 @@ func (m *TransitionRequest) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Process = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 1450:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ExportRow", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.ExportRow == nil {
+				m.ExportRow = &v1.ExportRow{}
+			}
+			if err := m.ExportRow.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex

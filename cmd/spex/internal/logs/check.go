@@ -55,28 +55,25 @@ Each case of the log is an instance, and each event a step. The summary counts t
 that conform, and has each kind of deviation with one example. It names what was skipped or
 is in doubt; 'spex log info' shows how the file is read.
 
---out writes every deviation, and what was not checked. It also says if another order of
-equal times avoids a deviation.
+--out writes every deviation, and what was not checked.
 
 The exit status is 1 for a deviation that on_error does not accept, for an entry under
 NOT CHECKED that has an id, or if there is no step to check. --known accepts entries by their
 ids, which are those of a cluster. The status is 2 if the file needs an option, and 3 if a
 file could not be read or an event could not be checked.
 
-The search for another order is bounded. It covers cases of up to 10,000 events, arranges
-up to 64 events of one time, and tries 8 more orders of a case for rules and deadlines.
-
 The files of --out and --draw are written whole or not at all. That of --out is UTF-8, with
 an apostrophe before a name that a spreadsheet would take for a formula. Its columns:
 
   case, line, time  the event; for a deadline, the event that opened it
   finding           forbidden, rule_broken, rule_overdue, timeout, rule_unchecked,
+                    possible for a possible deviation,
                     rival_column if another column would change the result, or
                     not_checked for an event that ends the check of its case
   from, action, to  the step; the action is __unknown__ if none leads between the states,
                     and __missed__ for a wrong old state
   rule              the name of the rule
-  depends_on_order  true if another order of equal times avoids the deviation
+  depends_on_order  true for a possible deviation that another order may avoid
   reason            the explanation, in which step 1 is the beginning of the case
 
 With model: learned, the command learns from the log, on one processor.
@@ -133,14 +130,15 @@ func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) er
 		return asUsage(err)
 	}
 	list, forPeople := summary.List(c.known)
+	name := c.definition.GetName()
 	var unfinished error
 	if n := summary.Findings[logcheck.Refused]; n > 0 {
 		unfinished = fmt.Errorf("%s could not be checked to the end", cli.Plural(n, "instance"))
 	}
 	for _, l := range []*spexv1.ListDeviationsResponse{list, forPeople} {
-		c.addUnchecked(l, c.definition.GetName())
+		c.addUnchecked(l, slices.Concat(c.clock.spots(name), inputSpots(name, log, c.reading, summary.Repeats)))
 		if unfinished != nil {
-			b := triage.InputSpot(c.definition.GetName(), "unfinished", unfinished.Error(), "Correct these events, or leave them out with --where.")
+			b := triage.InputSpot(name, "unfinished", unfinished.Error(), "Correct these events, or leave them out with --where.")
 			b.Id = "" // it is an error, which --known does not accept
 			triage.AddInput(l, b)
 		}
@@ -150,7 +148,7 @@ func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) er
 	if err := a.Emit(out, out.draw); err != nil {
 		return err
 	}
-	c.note(a, log, summary)
+	c.note(a, log)
 	if summary.Findings[logcheck.Forbidden] > 0 {
 		warnOfLabels(a, specs[0])
 	}
@@ -280,7 +278,7 @@ func (c *logCheck) progress(log *eventlog.Log) string {
 }
 
 // note writes what the reader of the summary must know besides.
-func (c *logCheck) note(a *cli.App, log *eventlog.Log, s *logcheck.Summary) {
+func (c *logCheck) note(a *cli.App, log *eventlog.Log) {
 	for _, doubt := range log.Doubts() {
 		a.Notef("%s", doubt)
 	}
@@ -292,11 +290,6 @@ func (c *logCheck) note(a *cli.App, log *eventlog.Log, s *logcheck.Summary) {
 	}
 	c.clock.note(a, "")
 	c.values.warn(a, log, c.log, c.definition)
-	noteTies(a, s.Tied, log)
-	noteRepeats(a, c.reading, s.Repeats)
-	if _, _, old := c.reading.Columns(); s.Early > 0 && old == "" && !c.adopt {
-		a.Notef("In %s the log begins with a step from the middle. If they began before the log, give --adopt.", cli.Plural(s.Early, "instance"))
-	}
 }
 
 // warnOfLabels names the actions that look like lists, for which the steps of each listed action are forbidden.
@@ -309,8 +302,8 @@ func warnOfLabels(a *cli.App, s *spec.Specification) {
 }
 
 // addUnchecked adds to a list what only the reader of the log knows to be unchecked.
-func (c *logCheck) addUnchecked(list *spexv1.ListDeviationsResponse, spec string) {
-	if b := c.clock.untimedSpot(spec); b != nil {
+func (c *logCheck) addUnchecked(list *spexv1.ListDeviationsResponse, spots []*spexv1.BlindSpot) {
+	for _, b := range spots {
 		b.Marks = []string{triage.Known}
 		if slices.Contains(c.known, b.Id) {
 			b.State = triage.Known

@@ -41,8 +41,8 @@ those of the gate. What differs with a mapping:
     They stay in the order of the lines if one has no time, or as far as clock_skew allows.
     Without that key, a fault is only possible if the lines are right and the times go back
     by less than 5 minutes.
-  - Equal times keep the order of the lines. In two files, or in one that has no order, a
-    fault that depends on their order is only a possible deviation, which is not_checked.
+  - Times within 100 ms prove no order, as for 'spex ingest'. A possible deviation is
+    not_checked.
   - A bad record or a skipped step is not_checked, and the check goes on.
   - --out has two more columns, file and spec.
 `
@@ -152,7 +152,7 @@ func (m *mappingCheck) run(ctx context.Context, node suite.Node, dir string) err
 		}
 	}
 	triage.WithoutKind(list, triage.Learning) // as without a mapping: the temporary model is never sealed
-	m.addUnchecked(list, "")
+	m.addUnchecked(list, m.clock.spots(""))
 	summary := logcheck.NewSummary(nil)
 	if err := m.writeOut(true, func(each func(*logcheck.Result) error) error { return m.find(ctx, list, summary, each) }); err != nil {
 		return err

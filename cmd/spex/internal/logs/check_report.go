@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/verdict/possible"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -25,7 +26,7 @@ type LogCheckJSON struct {
 	DeviatingCases  int64            `json:"deviating_cases"`  // cases with a forbidden step, a broken or overdue rule, or a timeout
 	IncompleteCases int64            `json:"incomplete_cases"` // other cases, in which a rule or an event could not be checked
 	AdoptedCases    int64            `json:"adopted_cases"`    // cases that began before the log
-	TiedCases       int64            `json:"tied_cases"`       // cases with a deviation that depends on the order of equal times
+	TiedCases       int64            `json:"tied_cases"`       // cases with a possible deviation that depends on the order of steps
 	SequenceColumn  string           `json:"sequence_column"`  // a column that would settle that order, or empty
 
 	Events          int64                 `json:"events"`           // those by conformance, and the unchecked ones
@@ -84,11 +85,11 @@ type logReadingJSON struct {
 // findingGroupJSON counts the findings of one kind about one transition, rule or state. The fields from Transition on describe an example.
 type findingGroupJSON struct {
 	ID             string              `json:"id"`               // the id of its entry, as in a cluster, for `--known`; empty if no entry stands for it
-	Finding        string              `json:"finding"`          // `forbidden`, `rule_broken`, `rule_overdue`, `timeout`, `rule_unchecked`, `rival_column` or `not_checked`; with a mapping also `lost`, for a held step that could not be applied
+	Finding        string              `json:"finding"`          // `forbidden`, `rule_broken`, `rule_overdue`, `timeout`, `rule_unchecked`, `possible`, `rival_column` or `not_checked`; with a mapping also `lost`, for a held step that could not be applied
 	Rule           string              `json:"rule"`             // empty for transitions and timeouts
 	Count          int64               `json:"count"`            // the number of findings
 	Cases          int64               `json:"cases"`            // the number of their cases
-	DependsOnOrder int64               `json:"depends_on_order"` // findings that another order of equal times avoids
+	DependsOnOrder int64               `json:"depends_on_order"` // possible deviations that another order of the steps may avoid
 	Consequences   int64               `json:"consequences"`     // later steps that are forbidden only because these led to an unknown state
 	Transition     view.TransitionJSON `json:"transition"`       // the step of one example; for a deadline, the step from which it counts
 	Case           string              `json:"case"`             // the case of the example
@@ -101,7 +102,8 @@ type findingGroupJSON struct {
 	File      string `json:"file,omitempty"`       // with a mapping, the file that has the line
 	RuleTitle string `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
 
-	caption string
+	// remedy says what would decide a possible deviation.
+	caption, remedy string
 }
 
 // newReport returns the part of a result that does not depend on how the events were read.
@@ -110,7 +112,7 @@ func (c *logCheck) newReport(s *logcheck.Summary, list *spexv1.ListDeviationsRes
 	out := LogCheckJSON{
 		Spec:  strings.Join(cli.MapSlice(specs, (*typesv1.Specification).GetName), ", "),
 		Cases: s.Cases, ConformingCases: s.Conforming, DeviatingCases: s.Deviating, IncompleteCases: s.Incomplete,
-		AdoptedCases: s.Adopted, TiedCases: s.Tied,
+		AdoptedCases: s.Adopted, TiedCases: s.Unordered,
 		Events: e.OK + e.Unchecked + e.New + e.Unclear + e.Forbidden + e.Refused, UncheckedEvents: e.Refused, RepeatedStates: s.Repeats.Count,
 		Conformance: ConformanceCountsJSON{OK: e.OK, Unchecked: e.Unchecked, New: e.New, Unclear: e.Unclear, Forbidden: e.Forbidden},
 		Timeouts:    s.Findings[logcheck.Timeout], OtherFindings: s.Ungrouped, Rules: []replayRuleJSON{},
@@ -141,13 +143,17 @@ func (c *logCheck) newReport(s *logcheck.Summary, list *spexv1.ListDeviationsRes
 				id, known, shown[b] = b.GetId(), b.GetState() == triage.Known, true
 			}
 		}
+		var unordered int64
+		if f.DependsOnOrder() {
+			unordered = g.Findings
+		}
 		if len(specs) > 1 && f.Spec != "" {
 			caption = f.Spec + ": " + caption
 		}
 		return findingGroupJSON{
-			ID: id, Known: known, Finding: string(f.Kind), Rule: f.Rule, Count: g.Findings, Cases: g.Cases, DependsOnOrder: g.Tied, Consequences: g.Consequences,
+			ID: id, Known: known, Finding: string(f.Kind), Rule: f.Rule, Count: g.Findings, Cases: g.Cases, DependsOnOrder: unordered, Consequences: g.Consequences,
 			Transition: view.TransitionJSON{From: f.Step.From, Action: f.Step.Action, To: f.Step.To}, Case: f.Case, Line: f.Line, Time: view.JSONTime(f.Time), Reason: f.Reason,
-			Spec: f.Spec, File: f.File, RuleTitle: f.RuleTitle, caption: caption,
+			Spec: f.Spec, File: f.File, RuleTitle: f.RuleTitle, caption: caption, remedy: f.Possible.GetRemedy(),
 		}
 	})
 	for _, b := range spots {
@@ -172,6 +178,11 @@ func (c *logCheck) logReport(path string, log *eventlog.Log, s *logcheck.Summary
 	out.Reading = logReadingJSON{Mode: string(c.reading.Mode()), Case: columns.Case, Timestamp: columns.Timestamp}
 	out.Reading.Sequence = columns.Sequence
 	out.Reading.Action, out.Reading.State, out.Reading.OldState = c.reading.Columns()
+	for i, g := range out.Findings {
+		if g.DependsOnOrder > 0 {
+			out.Findings[i].remedy = sequenceAdvice(log)
+		}
+	}
 	if c.reading.Decided() { // log info has no specification, and cannot tell
 		out.facts = append(out.facts, [2]string{"read as", c.reading.String()})
 	}
@@ -179,6 +190,14 @@ func (c *logCheck) logReport(path string, log *eventlog.Log, s *logcheck.Summary
 		out.facts = append(out.facts, [2]string{"file", counts.String()})
 	}
 	return out
+}
+
+// sequenceAdvice says how to prove the order of rows with equal times.
+func sequenceAdvice(log *eventlog.Log) string {
+	if column := log.SequenceColumn(); column != "" {
+		return fmt.Sprintf("If %q numbers the rows in the order in which they happened, give --sequence %s.", column, view.ShellWord(column))
+	}
+	return possible.NumberRows
 }
 
 func (l *LogCheckJSON) draw(w io.Writer, p cli.Painter) {
@@ -283,8 +302,8 @@ func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit
 		if g.Consequences > 0 {
 			t.Note(fmt.Sprintf("This led to %s.", cli.Plural(g.Consequences, "more forbidden step")))
 		}
-		if g.DependsOnOrder > 0 {
-			t.Note(fmt.Sprintf("Depends on the order of equal times: %d of %d.", g.DependsOnOrder, g.Count))
+		if g.remedy != "" {
+			t.Note(g.remedy)
 		}
 	}
 	if shown > 0 {

@@ -148,7 +148,8 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 		if r.reading, err = f.reading(cmd, definition, log); err != nil {
 			return err
 		}
-		r.clock.wanted = !f.live && logcheck.HasDeadlines(definition)
+		r.clock.hasDeadlines = logcheck.HasDeadlines(definition)
+		r.clock.wanted = r.clock.hasDeadlines && !f.live
 		if err := r.clock.prepare(ctx, a, log, path, &f.stepFlags); err != nil {
 			return err
 		}
@@ -165,7 +166,7 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 		}
 		bar.Stop()
 		inputs.PrintLogNotes(a, log)
-		r.noteReading(a, log)
+		r.noteReading(a)
 		r.unjudged = r.countOlder(ctx)
 		out := r.summary(a.Now().Sub(started))
 		return reportReplay(ctx, a, r, log, out, f, runErr)
@@ -189,7 +190,7 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 	}
 	timed := r.clock.wanted && logcheck.HasTimeouts(r.definition)
 	standing := f.gates.ReadStanding(ctx, a, r.client, f.spec)
-	r.addUnchecked(standing)
+	r.addUnchecked(standing, log)
 	verdict := r.judge(f.gates, standing, out)
 	out.Specs, out.Notes = standing.JSON(), log.Notes()
 	if err := a.Emit(out, func(w io.Writer, p cli.Painter) {
@@ -216,7 +217,7 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 }
 
 // addUnchecked adds to a standing what only the replay knows to be unchecked.
-func (r *replayer) addUnchecked(standing view.Standing) {
+func (r *replayer) addUnchecked(standing view.Standing, log *eventlog.Log) {
 	add := func(n int64, reason, unit, what, advice string) {
 		if n > 0 {
 			standing.NotChecked(reason, cli.Plural(n, unit)+" "+what, advice)
@@ -227,7 +228,8 @@ func (r *replayer) addUnchecked(standing view.Standing) {
 	if r.reading.ReadsTimes() {
 		add(r.doubts.retimed.Load(), "retimed", "instance", "kept the times of an earlier replay", "To check the times of this log, replay with another --prefix.")
 	}
-	if b := r.clock.untimedSpot(r.spec); b != nil {
+	add(r.shifted.Load(), "not_stored", "instance", "had the same steps at earlier times", "If these are new steps, give --continue.")
+	for _, b := range slices.Concat(r.clock.spots(r.spec), inputSpots(r.spec, log, r.reading, r.repeats.get())) {
 		standing.NotChecked(b.Reason, b.Title, b.Advice)
 	}
 }

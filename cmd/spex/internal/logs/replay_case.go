@@ -24,6 +24,7 @@ const maxGenerations = 100
 type caseRun struct {
 	replayer *replayer
 	logcheck.Plan
+	rows logcheck.Rows
 	// generation is part of the request ids; see replayRequestID.
 	generation uint64
 	// incarnation is the one that the initialisation created, now or in an earlier replay. state is the state of the instance before
@@ -164,11 +165,22 @@ func (c *caseRun) play(ctx context.Context, one eventlog.Case) error {
 			return err
 		}
 	}
+	gaps, err := c.replayer.doubts.gapsOf(c)
+	if err != nil {
+		return err
+	}
+	c.rows = logcheck.RowsOf(&c.Plan, gaps)
+	return c.playSteps(ctx)
+}
+
+// playSteps records the steps that the instance lacks, and lets the deadlines before the end of the log pass.
+func (c *caseRun) playSteps(ctx context.Context) error {
 	if err := c.playStepless(ctx); err != nil {
 		return err
 	}
+	after := c.rows.At(len(c.Steps))
 	if c.recorded == len(c.Steps) {
-		return c.replayer.expire(ctx, c.ID, c.state, c.Seq(c.recorded))
+		return c.replayer.expire(ctx, c.ID, c.state, c.Seq(c.recorded), after)
 	}
 	for c.recorded < len(c.Steps) {
 		if err := c.playChunk(ctx); err != nil {
@@ -176,6 +188,32 @@ func (c *caseRun) play(ctx context.Context, one eventlog.Case) error {
 		}
 		if err := c.playStepless(ctx); err != nil {
 			return err
+		}
+	}
+	if after == nil && !c.rows.HasTies() {
+		return nil
+	}
+	if err := c.recount(ctx); err != nil || after == nil {
+		return err
+	}
+	return c.replayer.expire(ctx, c.ID, c.state, c.Seq(c.recorded), after)
+}
+
+// recount counts the steps as the history has them, and reads the state of the instance. A search for another order may have changed both
+// since the responses.
+func (c *caseRun) recount(ctx context.Context) error {
+	in, history, err := c.stored(ctx)
+	if err != nil || len(history) == 0 {
+		return err
+	}
+	c.state = in.GetState()
+	if history.At(c.Seq(0)) == nil {
+		return nil
+	}
+	c.tally = tally{initDeviations: c.tally.initDeviations, repeated: c.tally.repeated}
+	for i := range c.Steps {
+		if c.Counts(i) {
+			c.tally.count(history.At(c.Seq(i)), c.request(i))
 		}
 	}
 	return nil
@@ -246,9 +284,10 @@ func (c *caseRun) request(i int) *spexv1.TransitionRequest {
 	s := c.Steps[i]
 	req := &spexv1.TransitionRequest{
 		Id: c.ID, FromState: s.From, Action: s.Action, ToState: s.To, RequestId: c.requestID(c.Seq(i)), ExpectedSeq: c.Seq(i),
-		EventTime: timestampOf(c.EventOf(i).Time), Data: c.Data(i).Map(),
+		EventTime: timestampOf(c.EventOf(i).Time), Data: c.Data(i).Map(), ExportRow: c.rows.At(i),
 	}
-	if clock := &c.replayer.clock; i == len(c.Steps)-1 && clock.wanted {
+	isLast := i == len(c.Steps)-1 && c.rows.At(i+1) == nil
+	if clock := &c.replayer.clock; isLast && clock.wanted {
 		req.QuietUntil = timestampOf(clock.end)
 	}
 	return req

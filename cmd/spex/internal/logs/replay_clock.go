@@ -3,6 +3,7 @@ package logs
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/report/triage"
+	"github.com/spexio/spex/internal/verdict/rules"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -23,15 +25,19 @@ type logClock struct {
 	given bool
 	// earliest and latest return these times of what was read. They are nil unless the clock is wanted.
 	earliest, latest func() time.Time
-	// untimed counts the events without a time.
-	untimed int64
+	// hasDeadlines is set if the specification has any, also with --live.
+	hasDeadlines bool
+	// untimed counts the events without a time, and ahead those that are dated after now.
+	untimed, ahead int64
+	now            time.Time
 	// timesHint, unless empty, says how to get the times read, in the place of the advice about columns.
 	timesHint string
 }
 
 // prepare decides how the end of the log is found, if the clock is wanted.
 func (c *logClock) prepare(ctx context.Context, a *cli.App, log *eventlog.Log, path string, f *stepFlags) error {
-	if c.end, c.given = f.end, !f.end.IsZero(); !c.wanted {
+	c.end, c.given, c.now = f.end, !f.end.IsZero(), a.Now()
+	if !c.wanted {
 		return nil
 	}
 	ahead := log
@@ -46,11 +52,10 @@ func (c *logClock) prepare(ctx context.Context, a *cli.App, log *eventlog.Log, p
 			}
 		}
 	}
-	now := a.Now()
 	c.earliest = ahead.Earliest
 	c.latest = func() time.Time {
 		read := slices.MaxFunc([]time.Time{ahead.Latest(), log.Latest()}, time.Time.Compare)
-		return slices.MinFunc([]time.Time{read, now}, time.Time.Compare) // nobody knows what will not happen
+		return slices.MinFunc([]time.Time{read, c.now}, time.Time.Compare) // nobody knows what will not happen
 	}
 	return nil
 }
@@ -67,34 +72,41 @@ func (c *logClock) see(one eventlog.Case, first bool) error {
 	for _, e := range one.Events {
 		if e.Time.IsZero() {
 			c.untimed++
+		} else if e.Time.After(c.now.Add(time.Duration(rules.Skew))) {
+			c.ahead++
 		}
 	}
 	return nil
 }
 
-// untimedSpot returns the entry for the steps whose deadlines cannot be checked, or nil if there are none.
-func (c *logClock) untimedSpot(spec string) *spexv1.BlindSpot {
-	if !c.wanted || c.untimed == 0 {
-		return nil
+// spots returns the entries for the times that keep something from being checked.
+func (c *logClock) spots(spec string) (spots []*spexv1.BlindSpot) {
+	add := func(reason, title, advice string) {
+		spots = append(spots, triage.InputSpot(spec, reason, title, advice))
 	}
-	advice := "Deadlines need times: they are missing in the log, or " + cmp.Or(c.timesHint, "--timestamp has to name their column") + "."
-	return triage.InputSpot(spec, "untimed", cli.Plural(c.untimed, "step")+" without a time", advice)
+	if (c.wanted || c.hasDeadlines) && c.untimed > 0 {
+		add("untimed", cli.Plural(c.untimed, "step")+" without a time",
+			"Deadlines need times: they are missing in the log, or "+cmp.Or(c.timesHint, "--timestamp has to name their column")+".")
+	}
+	if c.ahead > 0 {
+		add("future", cli.Plural(c.ahead, "step")+" dated in the future", "Check the clock of the system, and --time-zone and --time-format.")
+	}
+	if !c.wanted || !c.latest().After(c.end) {
+		return spots
+	}
+	if c.given {
+		add("after_until", "deadlines after --until", fmt.Sprintf(
+			"The log has steps up to %s, and deadlines in between may be missed unnoticed: give a later --until.", cli.ShowSecond(c.latest())))
+	} else {
+		add("unknown_end", "deadlines of the first instances", fmt.Sprintf(
+			"The end of the log was not known yet, as with XES from a pipe: give --until %s.", c.latest().UTC().Format(time.RFC3339Nano)))
+	}
+	return spots
 }
 
 // note says how far deadlines were checked. more follows the sentence about the end of the log.
 func (c *logClock) note(a *cli.App, more string) {
-	if !c.wanted {
-		return
-	}
-	if !c.end.IsZero() {
+	if c.wanted && !c.end.IsZero() {
 		a.Notef("Deadlines count by the times of the log, until %s; --until gives another end.%s", cli.ShowSecond(c.end), more)
-	}
-	switch latest := c.latest(); {
-	case !latest.After(c.end):
-	case c.given:
-		a.Warnf("the log has steps after --until, up to %s: deadlines in between may be missed unnoticed", cli.ShowSecond(latest))
-	default:
-		a.Warnf("the end of the log was not known when its first instances were checked, as with XES from a pipe: to check all deadlines, run the command again with --until %s",
-			latest.UTC().Format(time.RFC3339Nano))
 	}
 }

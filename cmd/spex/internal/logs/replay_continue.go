@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/logs/logcheck"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -53,7 +54,7 @@ func (c *caseRun) resume(ctx context.Context) error {
 		return fmt.Errorf("%w: the step in line %d is stored with the time of the column %q: give %s (or --meta %[3]q, if the step is new)",
 			errDoesNotFit, c.Events[0].Line, rival.Column, rival.TimeOption)
 	}
-	c.Plan, c.begun, c.incarnation, c.state = plan, true, in.GetIncarnation(), last.GetState()
+	c.Plan, c.begun, c.incarnation, c.state = plan, true, in.GetIncarnation(), in.GetState()
 	for ; c.recorded < len(c.Steps) && c.Seq(c.recorded) <= last.GetSeq(); c.recorded++ {
 		if c.Counts(c.recorded) {
 			c.tally.count(history.At(c.Seq(c.recorded)), c.request(c.recorded))
@@ -98,12 +99,14 @@ func (c *caseRun) beginAnew(ctx context.Context) error {
 }
 
 // expire lets the deadlines before the end of the log pass, for an instance that gets no step. It does nothing unless the instance is
-// in the state, and next is the number of its next step.
-func (r *replayer) expire(ctx context.Context, id, state string, next uint64) error {
+// in the state, and next is the number of its next step. row says what may be missing until then, and may be nil.
+func (r *replayer) expire(ctx context.Context, id, state string, next uint64, row *typesv1.ExportRow) error {
 	if !r.clock.wanted || r.clock.end.IsZero() {
 		return nil
 	}
-	_, err := r.send(ctx, &spexv1.TransitionRequest{Id: id, ToState: state, ExpectedSeq: next, QuietUntil: timestampOf(r.clock.end)})
+	_, err := r.send(ctx, &spexv1.TransitionRequest{
+		Id: id, ToState: state, ExpectedSeq: next, QuietUntil: timestampOf(r.clock.end), ExportRow: row,
+	})
 	if failed(err) && !errors.Is(err, client.ErrSequenceMismatch) && !errors.Is(err, client.ErrInstanceNotFound) {
 		return err
 	}
@@ -128,7 +131,7 @@ func (r *replayer) expireOthers(ctx context.Context, prefix string) error {
 		return nil
 	}
 	return spread(ctx, r.concurrency, feed, func(ctx context.Context, in *client.Instance) error {
-		if err := r.expire(ctx, in.GetId(), in.GetState(), in.GetSeq()+1); err != nil {
+		if err := r.expire(ctx, in.GetId(), in.GetState(), in.GetSeq()+1, nil); err != nil {
 			return err
 		}
 		return r.readFindings(ctx, in.GetId())

@@ -13,7 +13,6 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
-	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -33,8 +32,6 @@ type doubtCount struct {
 
 	mu    sync.Mutex // guards the fields below
 	judge *logcheck.Judge
-	// tied counts the cases with a deviation that depends on the order of equal times.
-	tied int64
 	// rivalled counts the cases that another column would change, by the sentence that names it.
 	rivalled map[string]int64
 	// rivalledCases counts each of these cases once, and example is the greatest of their ids.
@@ -43,24 +40,16 @@ type doubtCount struct {
 }
 
 // add looks at a case that was recorded.
-func (d *doubtCount) add(c *caseRun) (err error) {
+func (d *doubtCount) add(c *caseRun) error {
 	d.input.Add(xxhash.Sum64String(strings.TrimPrefix(c.Case.ID, d.prefix)) ^ uint64(len(c.Events)) ^ c.After<<32)
-	isTied := func(e eventlog.Event) bool { return e.Tied }
-	mayBeTied := c.tally.forbidden > 0 && c.After == 1 && slices.ContainsFunc(c.Events, isTied)
-	if !mayBeTied && len(c.Rivals) == 0 && c.ZoneDoubt == "" {
+	if len(c.Rivals) == 0 && c.ZoneDoubt == "" {
 		return nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.judge == nil {
-		d.rivalled = map[string]int64{}
-		if d.judge, err = logcheck.NewJudge(c.replayer.reading); err != nil {
-			return err
-		}
-	}
-	res := d.judge.Check(c.Case, c.replayer.clock.end)
-	if mayBeTied && res.Tied() {
-		d.tied++
+	res, err := d.checkLocked(c)
+	if err != nil {
+		return err
 	}
 	var questions []string
 	for _, f := range res.Findings {
@@ -79,6 +68,28 @@ func (d *doubtCount) add(c *caseRun) (err error) {
 		d.example = max(d.example, c.ID)
 	}
 	return nil
+}
+
+// gapsOf returns the gaps that explain faults of a case, which the cluster must know before it gets the steps.
+func (d *doubtCount) gapsOf(c *caseRun) (logcheck.Gaps, error) {
+	if !c.replayer.reading.MayHaveGaps(c.Case) {
+		return logcheck.Gaps{}, nil
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	res, err := d.checkLocked(c)
+	return res.Gaps, err
+}
+
+// checkLocked judges a case as log check does.
+func (d *doubtCount) checkLocked(c *caseRun) (res logcheck.Result, err error) {
+	if d.judge == nil {
+		d.rivalled = map[string]int64{}
+		if d.judge, err = logcheck.NewJudge(c.replayer.reading); err != nil {
+			return res, err
+		}
+	}
+	return d.judge.Check(c.Case, c.replayer.clock.end), nil
 }
 
 // store adds the cases that another column would change to the cluster's list of what was not checked. If there are none, and the
@@ -123,18 +134,16 @@ func (c *repeatCount) get() logcheck.Repeats {
 }
 
 // noteReading says how the log was read, unless that is what the flags say. Call it after the run.
-func (r *replayer) noteReading(a *cli.App, log *eventlog.Log) {
+func (r *replayer) noteReading(a *cli.App) {
 	if r.reading.Decided() {
 		a.Notef("reading %s, as that fits %s", r.reading, r.spec)
 	}
 	if note := r.reading.Note(); note != "" {
 		a.Notef("%s", note)
 	}
-	noteTies(a, r.doubts.tied, log)
 	for _, why := range slices.Sorted(maps.Keys(r.doubts.rivalled)) {
 		a.Warnf("%s not checked: %s", cli.Plural(r.doubts.rivalled[why], "instance"), why)
 	}
-	noteRepeats(a, r.reading, r.repeats.get())
 }
 
 // noteCases tells about the cases that did not begin in this log.

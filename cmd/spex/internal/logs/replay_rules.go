@@ -99,6 +99,7 @@ func (f *replayFindings) add(found *client.Finding) {
 	case found.GetWithdrawn():
 	case found.GetKind() == client.ReportTimeout:
 		f.timeouts.add("timeout: " + why)
+	case found.GetRule() == "": // a possible deviation, which the list has
 	case found.GetKind() == client.ReportRuleUnchecked:
 		keep(&f.ruleLocked(found.GetRule()).gap)
 	default:

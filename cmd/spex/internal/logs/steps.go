@@ -2,17 +2,19 @@ package logs
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
+	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/text/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // stepsHelp explains how events become steps, for the help of log check and replay.
@@ -21,8 +23,12 @@ The specification decides whether the log has actions and states, actions alone,
 alone. Where that is not certain, the command stops before its first step, and names the
 option: --state, --actions-only or --states-only. An old state in a row must be the state
 of its case. A case whose first row has one began before the log, and is adopted in that
-state; --adopt does the same for logs without old states. An event __initialisation__ says
-when its case began, and in which state; it is not counted.
+state; --adopt does the same for logs without old states. Otherwise a fault of the first row
+is only a possible deviation if earlier steps would explain it, unless you give --complete.
+An event __initialisation__ says when its case began, and in which state; it is not counted.
+
+Rows with equal times prove no order, unless their old states or --sequence do. A fault that
+another order avoids is a possible deviation. So is one that an unreadable line could explain.
 
 The fields that the specification declares under data are read from the columns with their
 names (XES: attributes of the event). A field becomes metadata if rules read it as meta.NAME,
@@ -35,8 +41,8 @@ a deadline after that is still open.`
 
 // stepFlags are the flags of the commands that take the events of a log as steps.
 type stepFlags struct {
-	log                    inputs.LogFlags
-	actions, states, adopt bool
+	log                              inputs.LogFlags
+	actions, states, adopt, complete bool
 	// end is the time that until names.
 	until string
 	end   time.Time
@@ -53,6 +59,8 @@ func (f *stepFlags) register(cmd *cobra.Command) {
 	fs.BoolVar(&f.actions, "actions-only", false, "the log has no states: the specification says where each activity leads")
 	fs.BoolVar(&f.states, "states-only", false, "the log has no actions: the specification says which one leads from a state to the next")
 	fs.BoolVar(&f.adopt, "adopt", false, "cases may have begun before the log: adopt each that need not be new, as spex ingest does")
+	fs.BoolVar(&f.complete, "complete", false, "no case began before the log: a first row that cannot be a beginning is a deviation")
+	cmd.MarkFlagsMutuallyExclusive("adopt", "complete")
 	cmd.MarkFlagsMutuallyExclusive("actions-only", "state")
 	cmd.MarkFlagsMutuallyExclusive("actions-only", "states-only")
 }
@@ -71,7 +79,10 @@ func (f *stepFlags) check() error {
 
 // reading prepares a log to be read for a compiled specification.
 func (f *stepFlags) reading(cmd *cobra.Command, definition *typesv1.Specification, log *eventlog.Log) (*logcheck.Reading, error) {
-	opts := logcheck.Options{ActivityNamed: cmd.Flags().Changed("activity"), OldStateNamed: cmd.Flags().Changed("from-state"), Adopt: f.adopt, EndGiven: f.until != ""}
+	opts := logcheck.Options{
+		ActivityNamed: cmd.Flags().Changed("activity"), OldStateNamed: cmd.Flags().Changed("from-state"),
+		Adopt: f.adopt, Complete: f.complete, EndGiven: f.until != "",
+	}
 	if f.actions {
 		opts.Mode = logcheck.ActionsAlone
 	} else if f.states {
@@ -89,24 +100,18 @@ func asUsage(err error) error {
 	return err
 }
 
-// noteTies says how many cases have a deviation that depends on the order of equal times.
-func noteTies(a *cli.App, cases int64, log *eventlog.Log) {
-	const what = "deviations in %s depend on the order of steps with equal times: "
-	switch column := log.SequenceColumn(); {
-	case cases == 0:
-	case column != "":
-		a.Warnf(what+"--sequence %s would settle it", cli.Plural(cases, "instance"), view.ShellWord(column))
-	default:
-		a.Warnf(what+"export a column that numbers the steps, and name it with --sequence", cli.Plural(cases, "instance"))
+// inputSpots returns the entries for what only the reader of a log knows to be unchecked, besides its times.
+func inputSpots(spec string, log *eventlog.Log, reading *logcheck.Reading, repeats logcheck.Repeats) (spots []*spexv1.BlindSpot) {
+	if n := log.Counts().Unreadable(); n > 0 {
+		spots = append(spots, triage.InputSpot(spec, "unreadable", cli.Plural(n, "unreadable record"),
+			"Export the log again, or mend the lines that 'spex log info' names."))
 	}
-}
-
-// noteRepeats warns of rows that repeat a state, if they may have been steps.
-func noteRepeats(a *cli.App, reading *logcheck.Reading, r logcheck.Repeats) {
-	if r.Doubtful > 0 {
-		a.Warnf("a row that repeats the state is no step, which may hide deviations in %s, first in %s: if such rows are steps, export their actions too, and name that column with --activity",
-			cli.Plural(r.Doubtful, "row"), reading.Doubt(r))
+	if repeats.Doubtful > 0 {
+		advice := fmt.Sprintf("The first is in %s. If such rows are steps, export their actions too, and name that column with --activity.",
+			reading.Doubt(repeats))
+		spots = append(spots, triage.InputSpot(spec, "repeated_state", cli.Plural(repeats.Doubtful, "row")+" with a repeated state", advice))
 	}
+	return spots
 }
 
 // seenValues has the keys of metadata and data for which a log had a value.

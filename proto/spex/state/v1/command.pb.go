@@ -3036,7 +3036,8 @@ type Step struct {
 	// As provenance.Stamp encodes it. From feature level 10 on.
 	Stamp string `protobuf:"bytes,1000,opt,name=stamp,proto3" json:"stamp,omitempty"`
 	// See spex.v1.TransitionRequest. From feature level 11 on.
-	Version       *uint64 `protobuf:"varint,1100,opt,name=version,proto3,oneof" json:"version,omitempty"`
+	Version       *uint64       `protobuf:"varint,1100,opt,name=version,proto3,oneof" json:"version,omitempty"`
+	ExportRow     *v1.ExportRow `protobuf:"bytes,1450,opt,name=export_row,json=exportRow,proto3" json:"export_row,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3188,6 +3189,13 @@ func (x *Step) GetVersion() uint64 {
 		return *x.Version
 	}
 	return 0
+}
+
+func (x *Step) GetExportRow() *v1.ExportRow {
+	if x != nil {
+		return x.ExportRow
+	}
+	return nil
 }
 
 // Observation has what a step says that was read from a running system; see spex.v1.TransitionRequest.
@@ -8148,7 +8156,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05specs\x18\xdc\v \x03(\tR\x05specs\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa8\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe2\x04\n" +
 	"\x04Step\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x19\n" +
@@ -8170,7 +8178,9 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\fdoubt_millis\x18\xf6\x03 \x01(\rR\vdoubtMillis\x12=\n" +
 	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\x12\x15\n" +
 	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\x12\x1e\n" +
-	"\aversion\x18\xcc\b \x01(\x04H\x00R\aversion\x88\x01\x01B\n" +
+	"\aversion\x18\xcc\b \x01(\x04H\x00R\aversion\x88\x01\x01\x128\n" +
+	"\n" +
+	"export_row\x18\xaa\v \x01(\v2\x18.spex.types.v1.ExportRowR\texportRowB\n" +
 	"\n" +
 	"\b_version\"\xf1\x05\n" +
 	"\vObservation\x123\n" +
@@ -8686,16 +8696,17 @@ var file_spex_state_v1_command_proto_goTypes = []any{
 	(v1.Reason)(0),                 // 96: spex.types.v1.Reason
 	(*v1.Position)(nil),            // 97: spex.types.v1.Position
 	(*v1.OutboxProgress)(nil),      // 98: spex.types.v1.OutboxProgress
-	(*v1.Reading)(nil),             // 99: spex.types.v1.Reading
-	(*v1.Once)(nil),                // 100: spex.types.v1.Once
-	(*v1.CommitLoss)(nil),          // 101: spex.types.v1.CommitLoss
-	(*v1.Judgement)(nil),           // 102: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 103: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 104: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 105: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 106: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 107: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 108: spex.types.v1.Grant
+	(*v1.ExportRow)(nil),           // 99: spex.types.v1.ExportRow
+	(*v1.Reading)(nil),             // 100: spex.types.v1.Reading
+	(*v1.Once)(nil),                // 101: spex.types.v1.Once
+	(*v1.CommitLoss)(nil),          // 102: spex.types.v1.CommitLoss
+	(*v1.Judgement)(nil),           // 103: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 104: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 105: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 106: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 107: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 108: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 109: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
@@ -8777,91 +8788,92 @@ var file_spex_state_v1_command_proto_depIdxs = []int32{
 	94,  // 76: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
 	22,  // 77: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
 	25,  // 78: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
-	2,   // 79: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
-	97,  // 80: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
-	97,  // 81: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
-	99,  // 82: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
-	26,  // 83: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
-	100, // 84: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
-	101, // 85: spex.state.v1.Observation.undone_by:type_name -> spex.types.v1.CommitLoss
-	27,  // 86: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
-	22,  // 87: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	22,  // 88: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	95,  // 89: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	22,  // 90: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	30,  // 91: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	102, // 92: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	30,  // 93: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	30,  // 94: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	22,  // 95: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	103, // 96: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	36,  // 97: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	103, // 98: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	104, // 99: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	37,  // 100: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	40,  // 101: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	39,  // 102: spex.state.v1.SpecificationContent.ended_rollout:type_name -> spex.state.v1.EndedRollout
-	104, // 103: spex.state.v1.EndedRollout.bridge:type_name -> spex.types.v1.Specification
-	41,  // 104: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	35,  // 105: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	21,  // 106: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	105, // 107: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	35,  // 108: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	21,  // 109: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	35,  // 110: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	105, // 111: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	35,  // 112: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	35,  // 113: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	103, // 114: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	49,  // 115: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	106, // 116: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	30,  // 117: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	55,  // 118: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	56,  // 119: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	54,  // 120: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	51,  // 121: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	35,  // 122: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	55,  // 123: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 124: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	21,  // 125: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	21,  // 126: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	104, // 127: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	103, // 128: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	103, // 129: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	21,  // 130: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	103, // 131: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	103, // 132: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	103, // 133: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	35,  // 134: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	103, // 135: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	35,  // 136: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	103, // 137: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	35,  // 138: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	35,  // 139: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	105, // 140: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	35,  // 141: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	21,  // 142: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	48,  // 143: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	77,  // 144: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	35,  // 145: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	35,  // 146: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	35,  // 147: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	103, // 148: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	107, // 149: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	108, // 150: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	79,  // 151: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 152: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	51,  // 153: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	54,  // 154: spex.state.v1.Restore.lost_slots:type_name -> spex.state.v1.SlotRange
-	21,  // 155: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	90,  // 156: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	22,  // 157: spex.state.v1.MarkLostCommit.key:type_name -> spex.state.v1.Key
-	101, // 158: spex.state.v1.MarkLostCommit.loss:type_name -> spex.types.v1.CommitLoss
-	159, // [159:159] is the sub-list for method output_type
-	159, // [159:159] is the sub-list for method input_type
-	159, // [159:159] is the sub-list for extension type_name
-	159, // [159:159] is the sub-list for extension extendee
-	0,   // [0:159] is the sub-list for field type_name
+	99,  // 79: spex.state.v1.Step.export_row:type_name -> spex.types.v1.ExportRow
+	2,   // 80: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
+	97,  // 81: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
+	97,  // 82: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
+	100, // 83: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
+	26,  // 84: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
+	101, // 85: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
+	102, // 86: spex.state.v1.Observation.undone_by:type_name -> spex.types.v1.CommitLoss
+	27,  // 87: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
+	22,  // 88: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	22,  // 89: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	95,  // 90: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	22,  // 91: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	30,  // 92: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	103, // 93: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	30,  // 94: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	30,  // 95: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	22,  // 96: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	104, // 97: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	36,  // 98: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	104, // 99: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	105, // 100: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	37,  // 101: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	40,  // 102: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	39,  // 103: spex.state.v1.SpecificationContent.ended_rollout:type_name -> spex.state.v1.EndedRollout
+	105, // 104: spex.state.v1.EndedRollout.bridge:type_name -> spex.types.v1.Specification
+	41,  // 105: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	35,  // 106: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	21,  // 107: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	106, // 108: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	35,  // 109: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	21,  // 110: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	35,  // 111: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	106, // 112: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	35,  // 113: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	35,  // 114: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	104, // 115: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	49,  // 116: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	107, // 117: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	30,  // 118: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	55,  // 119: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	56,  // 120: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	54,  // 121: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	51,  // 122: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	35,  // 123: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	55,  // 124: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 125: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	21,  // 126: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	21,  // 127: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	105, // 128: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	104, // 129: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	104, // 130: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	21,  // 131: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	104, // 132: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	104, // 133: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	104, // 134: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	35,  // 135: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	104, // 136: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	35,  // 137: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	104, // 138: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	35,  // 139: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	35,  // 140: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	106, // 141: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	35,  // 142: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	21,  // 143: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	48,  // 144: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	77,  // 145: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	35,  // 146: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	35,  // 147: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	35,  // 148: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	104, // 149: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	108, // 150: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	109, // 151: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	79,  // 152: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 153: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	51,  // 154: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	54,  // 155: spex.state.v1.Restore.lost_slots:type_name -> spex.state.v1.SlotRange
+	21,  // 156: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	90,  // 157: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	22,  // 158: spex.state.v1.MarkLostCommit.key:type_name -> spex.state.v1.Key
+	102, // 159: spex.state.v1.MarkLostCommit.loss:type_name -> spex.types.v1.CommitLoss
+	160, // [160:160] is the sub-list for method output_type
+	160, // [160:160] is the sub-list for method input_type
+	160, // [160:160] is the sub-list for extension type_name
+	160, // [160:160] is the sub-list for extension extendee
+	0,   // [0:160] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }

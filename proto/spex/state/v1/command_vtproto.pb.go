@@ -97,6 +97,18 @@ func (m *Step) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ExportRow != nil {
+		size, err := m.ExportRow.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x5a
+		i--
+		dAtA[i] = 0xd2
+	}
 	if m.Version != nil {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(*m.Version))
 		i--
@@ -745,6 +757,10 @@ func (m *Step) SizeVT() (n int) {
 	}
 	if m.Version != nil {
 		n += 2 + protohelpers.SizeOfVarint(uint64(*m.Version))
+	}
+	if m.ExportRow != nil {
+		l = m.ExportRow.SizeVT()
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1547,6 +1563,42 @@ func (m *Step) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				}
 			}
 			m.Version = &v
+		case 1450:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ExportRow", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.ExportRow == nil {
+				m.ExportRow = &v1.ExportRow{}
+			}
+			if err := m.ExportRow.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

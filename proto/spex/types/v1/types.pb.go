@@ -3636,6 +3636,79 @@ func (x *Position) GetGlobal() bool {
 	return false
 }
 
+// ExportRow is what an export leaves open about one of its steps. It is for spex replay, and counts from feature level 14 on.
+type ExportRow struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The step is one of tie_size steps with equal times and no proved order, the first of which has the sequence number tie_start. Each
+	// step after such a tie names one too, if only of size 1, so that it can be judged again.
+	TieStart uint64 `protobuf:"varint,1,opt,name=tie_start,json=tieStart,proto3" json:"tie_start,omitempty"`
+	TieSize  uint32 `protobuf:"varint,2,opt,name=tie_size,json=tieSize,proto3" json:"tie_size,omitempty"`
+	// The instance may have had steps before the export began.
+	MayHaveBegunEarlier bool `protobuf:"varint,3,opt,name=may_have_begun_earlier,json=mayHaveBegunEarlier,proto3" json:"may_have_begun_earlier,omitempty"`
+	// How many unreadable lines may be steps right before this one.
+	Unreadable    uint32 `protobuf:"varint,4,opt,name=unreadable,proto3" json:"unreadable,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExportRow) Reset() {
+	*x = ExportRow{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExportRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExportRow) ProtoMessage() {}
+
+func (x *ExportRow) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExportRow.ProtoReflect.Descriptor instead.
+func (*ExportRow) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ExportRow) GetTieStart() uint64 {
+	if x != nil {
+		return x.TieStart
+	}
+	return 0
+}
+
+func (x *ExportRow) GetTieSize() uint32 {
+	if x != nil {
+		return x.TieSize
+	}
+	return 0
+}
+
+func (x *ExportRow) GetMayHaveBegunEarlier() bool {
+	if x != nil {
+		return x.MayHaveBegunEarlier
+	}
+	return false
+}
+
+func (x *ExportRow) GetUnreadable() uint32 {
+	if x != nil {
+		return x.Unreadable
+	}
+	return 0
+}
+
 // Reading says how spex ingest has made a step of a record. It goes with a position whose source is the name of the mapping, perhaps
 // followed by a slash and a stream, and whose lowest byte is the number of the mapping's entry. The row of an outbox has no position.
 type Reading struct {
@@ -3711,7 +3784,7 @@ type Reading struct {
 
 func (x *Reading) Reset() {
 	*x = Reading{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3723,7 +3796,7 @@ func (x *Reading) String() string {
 func (*Reading) ProtoMessage() {}
 
 func (x *Reading) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3736,7 +3809,7 @@ func (x *Reading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reading.ProtoReflect.Descriptor instead.
 func (*Reading) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Reading) GetFirst() bool {
@@ -3948,7 +4021,7 @@ type LogPlace struct {
 
 func (x *LogPlace) Reset() {
 	*x = LogPlace{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3960,7 +4033,7 @@ func (x *LogPlace) String() string {
 func (*LogPlace) ProtoMessage() {}
 
 func (x *LogPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3973,7 +4046,7 @@ func (x *LogPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPlace.ProtoReflect.Descriptor instead.
 func (*LogPlace) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LogPlace) GetLog() uint32 {
@@ -4013,7 +4086,7 @@ type ReadingResult struct {
 
 func (x *ReadingResult) Reset() {
 	*x = ReadingResult{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4025,7 +4098,7 @@ func (x *ReadingResult) String() string {
 func (*ReadingResult) ProtoMessage() {}
 
 func (x *ReadingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4038,7 +4111,7 @@ func (x *ReadingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadingResult.ProtoReflect.Descriptor instead.
 func (*ReadingResult) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReadingResult) GetOtherMapping() bool {
@@ -4092,7 +4165,7 @@ type Past struct {
 
 func (x *Past) Reset() {
 	*x = Past{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4104,7 +4177,7 @@ func (x *Past) String() string {
 func (*Past) ProtoMessage() {}
 
 func (x *Past) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4117,7 +4190,7 @@ func (x *Past) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Past.ProtoReflect.Descriptor instead.
 func (*Past) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Past) GetActions() []string {
@@ -4178,7 +4251,7 @@ type PastStep struct {
 
 func (x *PastStep) Reset() {
 	*x = PastStep{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4190,7 +4263,7 @@ func (x *PastStep) String() string {
 func (*PastStep) ProtoMessage() {}
 
 func (x *PastStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4203,7 +4276,7 @@ func (x *PastStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastStep.ProtoReflect.Descriptor instead.
 func (*PastStep) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PastStep) GetAction() string {
@@ -4252,7 +4325,7 @@ type Once struct {
 
 func (x *Once) Reset() {
 	*x = Once{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4264,7 +4337,7 @@ func (x *Once) String() string {
 func (*Once) ProtoMessage() {}
 
 func (x *Once) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4277,7 +4350,7 @@ func (x *Once) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Once.ProtoReflect.Descriptor instead.
 func (*Once) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Once) GetKey() uint64 {
@@ -4328,7 +4401,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4340,7 +4413,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4353,7 +4426,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -4414,7 +4487,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4426,7 +4499,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4439,7 +4512,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -4505,7 +4578,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[31]
+	mi := &file_spex_types_v1_types_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4517,7 +4590,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[31]
+	mi := &file_spex_types_v1_types_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4530,7 +4603,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{31}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -4603,7 +4676,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[32]
+	mi := &file_spex_types_v1_types_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4615,7 +4688,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[32]
+	mi := &file_spex_types_v1_types_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4628,7 +4701,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{32}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -4678,7 +4751,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[33]
+	mi := &file_spex_types_v1_types_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4690,7 +4763,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[33]
+	mi := &file_spex_types_v1_types_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4703,7 +4776,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{33}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -4741,7 +4814,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[34]
+	mi := &file_spex_types_v1_types_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4753,7 +4826,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[34]
+	mi := &file_spex_types_v1_types_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4766,7 +4839,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{34}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Grant) GetRole() Role {
@@ -4814,7 +4887,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[35]
+	mi := &file_spex_types_v1_types_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4826,7 +4899,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[35]
+	mi := &file_spex_types_v1_types_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4839,7 +4912,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{35}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -4927,7 +5000,7 @@ type OutboxProgress struct {
 
 func (x *OutboxProgress) Reset() {
 	*x = OutboxProgress{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[36]
+	mi := &file_spex_types_v1_types_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4939,7 +5012,7 @@ func (x *OutboxProgress) String() string {
 func (*OutboxProgress) ProtoMessage() {}
 
 func (x *OutboxProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[36]
+	mi := &file_spex_types_v1_types_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4952,7 +5025,7 @@ func (x *OutboxProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxProgress.ProtoReflect.Descriptor instead.
 func (*OutboxProgress) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{36}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *OutboxProgress) GetStoredUntil() int64 {
@@ -4995,7 +5068,7 @@ type CommitLoss struct {
 
 func (x *CommitLoss) Reset() {
 	*x = CommitLoss{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[37]
+	mi := &file_spex_types_v1_types_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5007,7 +5080,7 @@ func (x *CommitLoss) String() string {
 func (*CommitLoss) ProtoMessage() {}
 
 func (x *CommitLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[37]
+	mi := &file_spex_types_v1_types_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5020,7 +5093,7 @@ func (x *CommitLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitLoss.ProtoReflect.Descriptor instead.
 func (*CommitLoss) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{37}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CommitLoss) GetSource() string {
@@ -5079,7 +5152,7 @@ type UnreadRows struct {
 
 func (x *UnreadRows) Reset() {
 	*x = UnreadRows{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[38]
+	mi := &file_spex_types_v1_types_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5091,7 +5164,7 @@ func (x *UnreadRows) String() string {
 func (*UnreadRows) ProtoMessage() {}
 
 func (x *UnreadRows) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[38]
+	mi := &file_spex_types_v1_types_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5104,7 +5177,7 @@ func (x *UnreadRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnreadRows.ProtoReflect.Descriptor instead.
 func (*UnreadRows) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{38}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *UnreadRows) GetFrom() int64 {
@@ -5145,7 +5218,7 @@ type LostCommit struct {
 
 func (x *LostCommit) Reset() {
 	*x = LostCommit{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[39]
+	mi := &file_spex_types_v1_types_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5157,7 +5230,7 @@ func (x *LostCommit) String() string {
 func (*LostCommit) ProtoMessage() {}
 
 func (x *LostCommit) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[39]
+	mi := &file_spex_types_v1_types_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5170,7 +5243,7 @@ func (x *LostCommit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostCommit.ProtoReflect.Descriptor instead.
 func (*LostCommit) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{39}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LostCommit) GetSource() string {
@@ -5215,7 +5288,7 @@ type UndoneStep struct {
 
 func (x *UndoneStep) Reset() {
 	*x = UndoneStep{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[40]
+	mi := &file_spex_types_v1_types_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5227,7 +5300,7 @@ func (x *UndoneStep) String() string {
 func (*UndoneStep) ProtoMessage() {}
 
 func (x *UndoneStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[40]
+	mi := &file_spex_types_v1_types_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5240,7 +5313,7 @@ func (x *UndoneStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndoneStep.ProtoReflect.Descriptor instead.
 func (*UndoneStep) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{40}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UndoneStep) GetSeq() uint64 {
@@ -5466,7 +5539,14 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
 	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
-	"\x06global\x18\x04 \x01(\bR\x06global\"\x94\a\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\x98\x01\n" +
+	"\tExportRow\x12\x1b\n" +
+	"\ttie_start\x18\x01 \x01(\x04R\btieStart\x12\x19\n" +
+	"\btie_size\x18\x02 \x01(\rR\atieSize\x123\n" +
+	"\x16may_have_begun_earlier\x18\x03 \x01(\bR\x13mayHaveBegunEarlier\x12\x1e\n" +
+	"\n" +
+	"unreadable\x18\x04 \x01(\rR\n" +
+	"unreadable\"\x94\a\n" +
 	"\aReading\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\bR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
@@ -5816,7 +5896,7 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 20)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -5861,27 +5941,28 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(*Transaction)(nil),           // 40: spex.types.v1.Transaction
 	(*Consequences)(nil),          // 41: spex.types.v1.Consequences
 	(*Position)(nil),              // 42: spex.types.v1.Position
-	(*Reading)(nil),               // 43: spex.types.v1.Reading
-	(*LogPlace)(nil),              // 44: spex.types.v1.LogPlace
-	(*ReadingResult)(nil),         // 45: spex.types.v1.ReadingResult
-	(*Past)(nil),                  // 46: spex.types.v1.Past
-	(*PastStep)(nil),              // 47: spex.types.v1.PastStep
-	(*Once)(nil),                  // 48: spex.types.v1.Once
-	(*RunViolation)(nil),          // 49: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 50: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 51: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 52: spex.types.v1.Space
-	(*Memory)(nil),                // 53: spex.types.v1.Memory
-	(*Grant)(nil),                 // 54: spex.types.v1.Grant
-	(*Notifications)(nil),         // 55: spex.types.v1.Notifications
-	(*OutboxProgress)(nil),        // 56: spex.types.v1.OutboxProgress
-	(*CommitLoss)(nil),            // 57: spex.types.v1.CommitLoss
-	(*UnreadRows)(nil),            // 58: spex.types.v1.UnreadRows
-	(*LostCommit)(nil),            // 59: spex.types.v1.LostCommit
-	(*UndoneStep)(nil),            // 60: spex.types.v1.UndoneStep
-	nil,                           // 61: spex.types.v1.PastStep.DataEntry
-	(*durationpb.Duration)(nil),   // 62: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 63: google.protobuf.Timestamp
+	(*ExportRow)(nil),             // 43: spex.types.v1.ExportRow
+	(*Reading)(nil),               // 44: spex.types.v1.Reading
+	(*LogPlace)(nil),              // 45: spex.types.v1.LogPlace
+	(*ReadingResult)(nil),         // 46: spex.types.v1.ReadingResult
+	(*Past)(nil),                  // 47: spex.types.v1.Past
+	(*PastStep)(nil),              // 48: spex.types.v1.PastStep
+	(*Once)(nil),                  // 49: spex.types.v1.Once
+	(*RunViolation)(nil),          // 50: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 51: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 52: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 53: spex.types.v1.Space
+	(*Memory)(nil),                // 54: spex.types.v1.Memory
+	(*Grant)(nil),                 // 55: spex.types.v1.Grant
+	(*Notifications)(nil),         // 56: spex.types.v1.Notifications
+	(*OutboxProgress)(nil),        // 57: spex.types.v1.OutboxProgress
+	(*CommitLoss)(nil),            // 58: spex.types.v1.CommitLoss
+	(*UnreadRows)(nil),            // 59: spex.types.v1.UnreadRows
+	(*LostCommit)(nil),            // 60: spex.types.v1.LostCommit
+	(*UndoneStep)(nil),            // 61: spex.types.v1.UndoneStep
+	nil,                           // 62: spex.types.v1.PastStep.DataEntry
+	(*durationpb.Duration)(nil),   // 63: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 64: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -5891,40 +5972,40 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
 	19, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
 	20, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	62, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	62, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	63, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	63, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
 	22, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
 	21, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	62, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	63, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
 	36, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
 	26, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
 	28, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
 	27, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
 	25, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
-	62, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
+	63, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
 	24, // 20: spex.types.v1.Specification.rollout:type_name -> spex.types.v1.Rollout
-	62, // 21: spex.types.v1.Rollout.finish_after:type_name -> google.protobuf.Duration
+	63, // 21: spex.types.v1.Rollout.finish_after:type_name -> google.protobuf.Duration
 	7,  // 22: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	62, // 23: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	63, // 23: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
 	29, // 24: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
 	7,  // 25: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
 	30, // 26: spex.types.v1.Instruction.term:type_name -> spex.types.v1.TermInstruction
 	7,  // 27: spex.types.v1.TermInstruction.type:type_name -> spex.types.v1.DataType
 	2,  // 28: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	62, // 29: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	63, // 30: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	63, // 29: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	64, // 30: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
 	8,  // 31: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
 	9,  // 32: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
 	33, // 33: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
 	2,  // 34: spex.types.v1.PossibleDeviation.kind:type_name -> spex.types.v1.ReportKind
 	20, // 35: spex.types.v1.PossibleDeviation.transition:type_name -> spex.types.v1.Transition
 	31, // 36: spex.types.v1.PossibleDeviation.findings:type_name -> spex.types.v1.Finding
-	63, // 37: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	64, // 37: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
 	20, // 38: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
-	63, // 39: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	63, // 40: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	64, // 39: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	64, // 40: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
 	20, // 41: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
 	25, // 42: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
 	0,  // 43: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
@@ -5932,11 +6013,11 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	20, // 45: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
 	20, // 46: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
 	18, // 47: spex.types.v1.Reading.other_sources:type_name -> spex.types.v1.OtherSources
-	44, // 48: spex.types.v1.Reading.log_place:type_name -> spex.types.v1.LogPlace
+	45, // 48: spex.types.v1.Reading.log_place:type_name -> spex.types.v1.LogPlace
 	42, // 49: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	47, // 50: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
-	61, // 51: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
-	63, // 52: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	48, // 50: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	62, // 51: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	64, // 52: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
 	13, // 53: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
 	0,  // 54: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
 	20, // 55: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
@@ -5944,13 +6025,13 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	15, // 57: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
 	16, // 58: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
 	17, // 59: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	63, // 60: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	63, // 61: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	63, // 62: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	58, // 63: spex.types.v1.CommitLoss.unread:type_name -> spex.types.v1.UnreadRows
-	63, // 64: spex.types.v1.LostCommit.time:type_name -> google.protobuf.Timestamp
-	60, // 65: spex.types.v1.LostCommit.steps:type_name -> spex.types.v1.UndoneStep
-	63, // 66: spex.types.v1.UndoneStep.event_time:type_name -> google.protobuf.Timestamp
+	64, // 60: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	64, // 61: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	64, // 62: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	59, // 63: spex.types.v1.CommitLoss.unread:type_name -> spex.types.v1.UnreadRows
+	64, // 64: spex.types.v1.LostCommit.time:type_name -> google.protobuf.Timestamp
+	61, // 65: spex.types.v1.LostCommit.steps:type_name -> spex.types.v1.UndoneStep
+	64, // 66: spex.types.v1.UndoneStep.event_time:type_name -> google.protobuf.Timestamp
 	67, // [67:67] is the sub-list for method output_type
 	67, // [67:67] is the sub-list for method input_type
 	67, // [67:67] is the sub-list for extension type_name
@@ -5969,7 +6050,7 @@ func file_spex_types_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
 			NumEnums:      20,
-			NumMessages:   42,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

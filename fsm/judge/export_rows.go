@@ -1,0 +1,81 @@
+package judge
+
+import (
+	"github.com/spexio/spex/internal/verdict/missingstep"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// The steps of an export arrive in the order of their rows, with what the file leaves open about them (typesv1.ExportRow). A tie is a run
+// of rows with one time. The steps of a tie may have happened in any order, and all others in the order of their arrival, whatever their
+// times say. So a tie is stored like a row version that its steps share.
+
+const (
+	// exportSource stands in for the hash of a source (OrderEvidence.Source) in the steps of an export that a search may move.
+	// Extra.Major then has the sequence number of the first step of their tie, and Extra.Minor the number of its steps.
+	exportSource = 2
+	// maxProvedTie is the largest tie whose faults a search can prove. In a larger one, the step that avoids a fault may be out of reach.
+	maxProvedTie = MaxReplayed / 2
+)
+
+// EvidenceOfRow returns the order evidence for c, a row of an export that belongs to a tie and becomes the step seq.
+func EvidenceOfRow(c *statev1.Step, seq uint64) OrderEvidence {
+	first, size := c.GetExportRow().GetTieStart(), uint64(c.GetExportRow().GetTieSize())
+	if first > seq || seq-first >= size {
+		first, size = seq, 1
+	}
+	e := OrderEvidence{Source: exportSource, Flags: Movable | HasVersion, Extra: &statev1.RareEvidence{Major: first, Minor: size}}
+	e.SetFlag(NamedState, c.GetToState() != "")
+	e.SetFlag(namedOldState, c.GetObservation().GetFromState() != "")
+	return e
+}
+
+// isExported reports whether the step is a row of an export that a search may move.
+func (e *OrderEvidence) isExported() bool { return e.Source == exportSource && !e.HasFlag(FromSource) }
+
+// isTiedWith reports whether two steps belong to one tie of an export.
+func (e *OrderEvidence) isTiedWith(o *OrderEvidence) bool {
+	return e.isExported() && o.isExported() && e.Extra.GetMajor() == o.Extra.GetMajor()
+}
+
+// isInLargeTie reports whether the step belongs to a tie that is too large for proofs.
+func (e *OrderEvidence) isInLargeTie() bool {
+	return e.isExported() && e.Extra.GetMinor() > maxProvedTie
+}
+
+// SearchTies is SearchIfUnproved for an instance whose last step is a row of an export. It waits for the end of a tie, unless that is a
+// large one. quietUntil is the time up to which the export has no further step, or 0. An event clock stands there during the search.
+func (j *Judge) SearchTies(rec *InstanceRecord, version *SpecVersionState, why OrderSearchTrigger, quietUntil int64) *HistoryRevision {
+	in := rec.Live
+	if in.blocksReplay(in.Seq) {
+		return nil
+	}
+	last := in.History.At(in.Seq)
+	tieGoesOn := in.Seq+1 < last.Extra.GetMajor()+last.Extra.GetMinor()
+	if !last.isExported() || tieGoesOn && !last.isInLargeTie() {
+		return nil
+	}
+	if in.Rules.GetEventClock() {
+		defer func(now int64) { j.Entry.Now = now }(j.Entry.Now)
+		j.Entry.Now = max(quietUntil, last.EventTime, in.ClockTime(0))
+	}
+	return j.SearchIfUnproved(rec, version, why)
+}
+
+// MissingBeforeRow returns the entries for the steps that an export lacks right before a row. at is the time of the row, and at most now.
+func (in *Instance) MissingBeforeRow(row *typesv1.ExportRow, at int64) (entries missingstep.Steps) {
+	if row.GetMayHaveBegunEarlier() {
+		entries = entries.With(&statev1.MissingStep{Reason: missingstep.ExportStart, From: min(at-1, 0), Until: at - 1, Seq: in.Seq})
+	}
+	if row.GetUnreadable() == 0 {
+		return entries
+	}
+	since, until := FaultExcuser{In: in}.EarliestTimeAfter(in.Latest()), at-1
+	if row.GetTieSize() > 1 { // the line may also belong after this row
+		until = at
+	}
+	until = max(until, since)
+	return entries.With(&statev1.MissingStep{
+		Reason: missingstep.Skipped, From: min(max(since, 0), until), Until: until, Seq: in.Seq, Steps: row.GetUnreadable(),
+	})
+}
