@@ -583,6 +583,9 @@ func timedLine(a args, m *Shard) *statev1.Command {
 		if a.Value("v") != "" {
 			step.Version = new(a.Number("v"))
 		}
+		if a.Value("tie")+a.Value("earlier") != "" {
+			step.ExportRow = &typesv1.ExportRow{TieStart: a.Number("tie"), TieSize: uint32(a.Number("of")), MayHaveBegunEarlier: a.Value("earlier") != ""}
+		}
 		process := cmp.Or(a.Value("pid"), "0")
 		if step.GetObservation().GetPosition() != nil {
 			process = a.Value("pid")

@@ -31,7 +31,7 @@ import (
 
 // steering has the fields of a request that only say where its step goes. A history must have every other field, under the
 // same name.
-var steering = []protoreflect.Name{"namespace", "id", "request_id", "incarnation", "after", "quiet_until", "doubt_millis", "version", "process"}
+var steering = []protoreflect.Name{"namespace", "id", "request_id", "incarnation", "after", "quiet_until", "doubt_millis", "export_row", "version", "process"}
 
 // observing has the fields that observeAlong tests. Some of them exclude each other.
 var observing = []protoreflect.Name{

@@ -195,7 +195,8 @@ func apiRules() map[string]requestRules {
 				"to_state":   also([]fieldValue{{"empty", "", fine}}, states[1:]...),
 				"request_id": requestIDs(fine), "expected_seq": nil, "event_time": times, "incarnation": nil, "after": afters(),
 				"data": fieldMaps(16, 1<<10), "quiet_until": times, "doubt_millis": nil, "process": traces, "version": {{"without a time", uint64(1), invalid}},
-				"past": {{"without a position", &typesv1.Past{More: true}, invalid}}, "once": {{"without a position", &typesv1.Once{Key: 1}, invalid}},
+				"export_row": nil,
+				"past":       {{"without a position", &typesv1.Past{More: true}, invalid}}, "once": {{"without a position", &typesv1.Once{Key: 1}, invalid}},
 				"links": {{"without a position", []string{"a"}, invalid}}},
 		},
 		"Transition with expected_seq": {
