@@ -550,6 +550,7 @@ func observedText(effect typesv1.Effect, kind typesv1.StepKind, o judge.Outcome,
 // With `missing=refused`, the shard only hears that the step is missing, and with `time=unknown` that its time is unreadable.
 // `record=bad` stands for a record of a source that ingest could not map. `log=plain` is a record of a file, `log=whole` one of
 // a whole history, and `log=ahead` one that was read while another file was behind.
+// `tie=2 of=3` is a row of an export among three tied steps from step 2 on, and `earlier=yes` one whose instance may have begun before.
 func TestOrderScenarios(t *testing.T) {
 	machinetest.RunScenarios(t, "testdata/order/*.txt", func(s *scenario) {
 		m := NewShard()

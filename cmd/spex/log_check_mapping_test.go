@@ -106,7 +106,7 @@ func TestLogCheckSortsTheRecordsOfAMapping(t *testing.T) {
 			logs: []string{"a weigh 10, a send 10", "a book 10, a note 10"}, status: 1, says: []string{"!DEVIATION"}},
 		{name: "any skew", keys: "clock_skew: any", logs: []string{"a book 00, a weigh 30, a send 10"}, says: []string{"in 4 steps"}},
 		{name: "more than the skew", keys: "clock_skew: 1m", logs: []string{"a send 30, a weigh 10, a book 00"}},
-		{name: "adopted", logs: []string{"a send 10"}, says: []string{"adopted 1 instance", clean}},
+		{name: "adopted", keys: "unknown: adopt", logs: []string{"a send 10"}, says: []string{"adopted 1 instance", clean}},
 		{name: "a timeout that is over", spec: "transition_timeout: 5m", logs: []string{"a send 31, a weigh 30, a book 00"}, status: 1,
 			says: []string{`timeout in state "booked" 1 1 a, 1.log:3`}},
 		{name: "a short history", spec: "history_limit: 1", logs: []string{"a book 00, a send 01, a send 02"}, status: 1,
