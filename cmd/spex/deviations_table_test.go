@@ -433,7 +433,7 @@ func TestEveryDeviationWithoutACluster(t *testing.T) {
 	for i, w := range wrongs {
 		if w.event != "" {
 			log := files.file("log.csv", "case,action,state,kilos,timestamp\na,"+w.event+",2026-01-01T00:00:00Z\nb,weigh,new,1,2026-01-02T00:00:00Z\n")
-			if text := files.fails("log", "check", log, files.file("parcel.yaml", parcelSpec), "--until", "2026-01-03", "-o", "json"); !strings.Contains(text, ids[i]) {
+			if text := files.fails("log", "check", log, files.file("parcel.yaml", parcelSpec), "--complete", "--until", "2026-01-03", "-o", "json"); !strings.Contains(text, ids[i]) {
 				t.Errorf("spex log check lacks the id %s of %s:\n%s", ids[i], w.kind, text)
 			}
 		}

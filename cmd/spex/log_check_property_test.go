@@ -117,6 +117,11 @@ func TestLogCheckAgreesWithReplay(t *testing.T) {
 		replayed := parseReplay(t, s.sh.stdout.String())
 		standing := replayed.Specs[0].VerdictJSON
 		standing.BlindSpots = slices.DeleteFunc(standing.BlindSpots, func(b view.BlindSpotJSON) bool { return b.Kind == triage.Learning })
+		for i, b := range checked.Summary.BlindSpots {
+			if b.Kind == triage.Input { // a cluster cannot mark it
+				checked.Summary.BlindSpots[i].ID = ""
+			}
+		}
 		if status != cli.ExitFailed && !slices.Equal(failingIDs(standing), failingIDs(checked.Summary)) {
 			rt.Fatalf("the cluster has not checked %+v\nlog check: %+v", standing.BlindSpots, checked.Summary.BlindSpots)
 		}

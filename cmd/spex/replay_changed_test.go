@@ -15,7 +15,7 @@ func changedLog(t *testing.T, activities ...string) string {
 	t.Helper()
 	rows := "case,activity,at\n"
 	for i, a := range activities {
-		rows += "c-1," + a + ",2015-01-01T00:0" + string(rune('0'+i)) + ":00Z\n"
+		rows += "c-1," + a + ",2026-01-01T00:0" + string(rune('0'+i)) + ":00Z\n"
 	}
 	path := filepath.Join(t.TempDir(), "log.csv")
 	if err := os.WriteFile(path, []byte(rows), 0o600); err != nil {
@@ -69,7 +69,7 @@ func TestReplayNamesAnotherState(t *testing.T) {
 	log := changedLog(t, "a0", "a1")
 	sh.mustRun(t, cli.ExitOK, replayArgs(log)...)
 	for flags, want := range map[string]string{
-		"--state=at":     `another step 2 (line 2): "a0" leads to "2015-01-01T00:00:00Z" in the log, and to "a0" in the instance`,
+		"--state=at":     `another step 2 (line 2): "a0" leads to "2026-01-01T00:00:00Z" in the log, and to "a0" in the instance`,
 		"--actions-only": `another step 2 (line 2): "a0" is the same, but --state or --actions-only was not`,
 	} {
 		sh.mustRun(t, cli.ExitFailed, replayArgs(log, flags)...)

@@ -42,8 +42,8 @@ func TestADeviationHasOneTitle(t *testing.T) {
 	s.says("spec apply sale.yaml", 0)
 	ofRules := []string{brokenTitle, overdueTitle, `rule "small" is broken`, `timeout in state "unpaid"`}
 	titles := append([]string{"forbidden: unpaid changes to shipped"}, ofRules...)
-	s.says("log check log.csv sale.yaml", 1, titles...)
-	s.says("replay log.csv --spec sale", 1, titles...)
+	s.says("log check log.csv sale.yaml --complete", 1, titles...)
+	s.says("replay log.csv --spec sale --complete", 1, titles...)
 	s.says("watch --from oldest --kind deviation,rule_broken,rule_overdue,timeout --limit 6", 0, titles...)
 	s.says("__complete deviations mark fixed ''", 0, titles...)
 	s.says("deviations", 0, titles...)

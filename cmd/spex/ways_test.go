@@ -255,7 +255,7 @@ func (p *trip) post() {
 			for _, r := range records {
 				if r.action != creation {
 					steps = append(steps, map[string]any{
-						"namespace": p.namespace, "spec": w.name, "id": r.id, "adopt": true,
+						"namespace": p.namespace, "spec": w.name, "id": r.id, "adopt": true, "process": "program#1",
 						"from_state": r.old, "action": r.action, "to_state": r.state, "event_time": timeOfHour(r.hour), "data": r.data(),
 					})
 				}

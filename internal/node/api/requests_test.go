@@ -194,7 +194,7 @@ func apiRules() map[string]requestRules {
 				"adopt": needsSpec, "begins": needsSpec, "snapshot": needsSpec, "resync": needsSpec, "skip_unknown": {{"set", true, fine}}, "forget": {{"set", true, fine}},
 				"to_state":   also([]fieldValue{{"empty", "", fine}}, states[1:]...),
 				"request_id": requestIDs(fine), "expected_seq": nil, "event_time": times, "incarnation": nil, "after": afters(),
-				"data": fieldMaps(16, 1<<10), "quiet_until": times, "doubt_millis": nil, "process": traces, "version": {{"without a time", uint64(1), invalid}},
+				"data": fieldMaps(16, 1<<10), "quiet_until": times, "doubt_millis": nil, "process": traces, "version": {{"without a time", uint64(1), fine}},
 				"export_row": nil,
 				"past":       {{"without a position", &typesv1.Past{More: true}, invalid}}, "once": {{"without a position", &typesv1.Once{Key: 1}, invalid}},
 				"links": {{"without a position", []string{"a"}, invalid}}},

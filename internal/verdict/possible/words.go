@@ -50,7 +50,7 @@ var orderWords = map[string]struct{ why, remedy string }{
 	},
 	SearchLimit: {
 		"The steps may be correct in another order, but there were too many orders to try.",
-		sendVersions,
+		sendVersions + " For an export, give --sequence.",
 	},
 }
 

@@ -27,16 +27,16 @@ type logClock struct {
 	earliest, latest func() time.Time
 	// hasDeadlines is set if the specification has any, also with --live.
 	hasDeadlines bool
-	// untimed counts the events without a time, and ahead those that are dated after now.
+	// untimed counts the events without a time, and ahead those that are dated after future.
 	untimed, ahead int64
-	now            time.Time
+	future         time.Time
 	// timesHint, unless empty, says how to get the times read, in the place of the advice about columns.
 	timesHint string
 }
 
 // prepare decides how the end of the log is found, if the clock is wanted.
 func (c *logClock) prepare(ctx context.Context, a *cli.App, log *eventlog.Log, path string, f *stepFlags) error {
-	c.end, c.given, c.now = f.end, !f.end.IsZero(), a.Now()
+	c.end, c.given, c.future = f.end, !f.end.IsZero(), time.Now().Add(time.Duration(rules.Skew))
 	if !c.wanted {
 		return nil
 	}
@@ -52,10 +52,11 @@ func (c *logClock) prepare(ctx context.Context, a *cli.App, log *eventlog.Log, p
 			}
 		}
 	}
+	now := a.Now()
 	c.earliest = ahead.Earliest
 	c.latest = func() time.Time {
 		read := slices.MaxFunc([]time.Time{ahead.Latest(), log.Latest()}, time.Time.Compare)
-		return slices.MinFunc([]time.Time{read, c.now}, time.Time.Compare) // nobody knows what will not happen
+		return slices.MinFunc([]time.Time{read, now}, time.Time.Compare) // nobody knows what will not happen
 	}
 	return nil
 }
@@ -72,7 +73,7 @@ func (c *logClock) see(one eventlog.Case, first bool) error {
 	for _, e := range one.Events {
 		if e.Time.IsZero() {
 			c.untimed++
-		} else if e.Time.After(c.now.Add(time.Duration(rules.Skew))) {
+		} else if e.Time.After(c.future) {
 			c.ahead++
 		}
 	}
