@@ -35,7 +35,7 @@ func (p *stepPipeline) takeExportRow(req *judge.StepRequest) machine.Result {
 	if judged.seq == 0 {
 		judged, withdrawn = p.keepRepeatedRow(req)
 	} else if judged.orderWasUnproved || p.in.HasFindings() {
-		withdrawn, _ = p.shard.reorderTies(p.rec, judge.OrderSearchTrigger{}, 0)
+		withdrawn = p.shard.reorderTies(p.rec, judge.OrderSearchTrigger{}, 0)
 	}
 	if quietUntil != 0 && p.in.Rules.GetEventClock() {
 		p.in.Rules.LogEnded = true
@@ -68,12 +68,12 @@ func (p *stepPipeline) keepRepeatedRow(req *judge.StepRequest) (judged stepInser
 	return stepInsertionResult{seq: p.in.Seq}, withdrawn
 }
 
-// reorderTies is reorderIfFaulty for an instance whose last step is a row of an export. changed is set if it has judged steps again. No
-// later search is due, so that the verdicts are final when the export is stored.
-func (s *Shard) reorderTies(rec *judge.InstanceRecord, why judge.OrderSearchTrigger, quietUntil int64) (withdrawn []uint64, changed bool) {
+// reorderTies is reorderIfFaulty for an instance whose last step is a row of an export. No later search is due, so that the
+// verdicts are final when the export is stored.
+func (s *Shard) reorderTies(rec *judge.InstanceRecord, why judge.OrderSearchTrigger, quietUntil int64) (withdrawn []uint64) {
 	revision := s.judge.SearchTies(rec, s.judge.Spec(rec.Live.Spec), why, quietUntil)
 	if revision == nil || revision.Refused != nil || revision.ChangesNothing() {
-		return nil, false
+		return nil
 	}
 	hasEnded := rec.Live.Rules.GetLogEnded()
 	withdrawn = s.judge.CommitRevision(rec, revision)
@@ -81,7 +81,7 @@ func (s *Shard) reorderTies(rec *judge.InstanceRecord, why judge.OrderSearchTrig
 	if hasEnded {
 		rec.Live.Rules.LogEnded = true
 	}
-	return withdrawn, true
+	return withdrawn
 }
 
 // maxTieRounds bounds the searches at the end of an export. An order that meets one deadline may miss another, which begins a new search.
@@ -90,9 +90,10 @@ const maxTieRounds = 3
 // reorderOverdueTies looks for an order of an export's ties that meets the deadlines which have passed by the time quietUntil.
 func (s *Shard) reorderOverdueTies(rec *judge.InstanceRecord, quietUntil int64) {
 	for round := 0; round < maxTieRounds && judge.AnyOverdue(rec.Live.Rules); round++ {
-		if _, changed := s.reorderTies(rec, judge.OrderSearchTrigger{ByTimer: true}, quietUntil); !changed {
+		withdrawn := s.reorderTies(rec, judge.OrderSearchTrigger{ByTimer: true}, quietUntil)
+		s.judge.ExpireRules(rec, quietUntil)
+		if len(withdrawn) == 0 {
 			return
 		}
-		s.judge.ExpireRules(rec, quietUntil)
 	}
 }
