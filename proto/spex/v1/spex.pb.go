@@ -1025,11 +1025,13 @@ type TransitionRequest struct {
 	TraceId     string          `protobuf:"bytes,1001,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
 	Transaction *v1.Transaction `protobuf:"bytes,1002,opt,name=transaction,proto3" json:"transaction,omitempty"`
 	// The version that the step gave the row of its instance. Steps with different versions happened in the order of these, whatever their
-	// times say. Unlike a position, it never makes a step a repetition: versions may arrive in any order, skip numbers, or be equal. It needs
-	// event_time, and excludes position.
+	// times say. Unlike a position, it never makes a step a repetition: versions may arrive in any order, skip numbers, or be equal. It
+	// excludes position.
 	Version *uint64 `protobuf:"varint,1100,opt,name=version,proto3,oneof" json:"version,omitempty"`
 	// Who took the step, as PROCESS or PROCESS#THREAD in up to 128 bytes; see docs/api.md#threads. Default: the header Spex-Process.
-	Process       string `protobuf:"bytes,1101,opt,name=process,proto3" json:"process,omitempty"`
+	Process string `protobuf:"bytes,1101,opt,name=process,proto3" json:"process,omitempty"`
+	// For spex replay. It counts only for a step of a known instance that has neither a position nor a mode such as adopt.
+	ExportRow     *v1.ExportRow `protobuf:"bytes,1450,opt,name=export_row,json=exportRow,proto3" json:"export_row,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1300,6 +1302,13 @@ func (x *TransitionRequest) GetProcess() string {
 		return x.Process
 	}
 	return ""
+}
+
+func (x *TransitionRequest) GetExportRow() *v1.ExportRow {
+	if x != nil {
+		return x.ExportRow
+	}
+	return nil
 }
 
 // HeldStep is a stored step that waits for the steps that it follows from.
@@ -12578,8 +12587,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x11min_catalog_index\x18\b \x01(\x04R\x0fminCatalogIndex\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe5\n" +
-	"\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9f\v\n" +
 	"\x11TransitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
@@ -12619,7 +12627,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\btrace_id\x18\xe9\a \x01(\tR\atraceId\x12=\n" +
 	"\vtransaction\x18\xea\a \x01(\v2\x1a.spex.types.v1.TransactionR\vtransaction\x12\x1e\n" +
 	"\aversion\x18\xcc\b \x01(\x04H\x00R\aversion\x88\x01\x01\x12\x19\n" +
-	"\aprocess\x18\xcd\b \x01(\tR\aprocess\x1a7\n" +
+	"\aprocess\x18\xcd\b \x01(\tR\aprocess\x128\n" +
+	"\n" +
+	"export_row\x18\xaa\v \x01(\v2\x18.spex.types.v1.ExportRowR\texportRow\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
@@ -13975,31 +13985,32 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*v1.Past)(nil),                      // 150: spex.types.v1.Past
 	(*v1.Once)(nil),                      // 151: spex.types.v1.Once
 	(*v1.Transaction)(nil),               // 152: spex.types.v1.Transaction
-	(v1.LossReason)(0),                   // 153: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 154: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 155: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 156: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 157: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 158: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 159: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 160: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 161: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 162: spex.types.v1.ErrorDetail
-	(*v1.PossibleDeviation)(nil),         // 163: spex.types.v1.PossibleDeviation
-	(*v1.LostCommit)(nil),                // 164: spex.types.v1.LostCommit
-	(*v1.Revision)(nil),                  // 165: spex.types.v1.Revision
-	(*durationpb.Duration)(nil),          // 166: google.protobuf.Duration
-	(v1.ModelMode)(0),                    // 167: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 168: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 169: spex.types.v1.Transition
-	(*v1.JointJudgement)(nil),            // 170: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 171: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 172: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 173: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 174: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 175: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 176: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 177: spex.types.v1.Notifications
+	(*v1.ExportRow)(nil),                 // 153: spex.types.v1.ExportRow
+	(v1.LossReason)(0),                   // 154: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 155: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 156: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 157: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 158: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 159: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 160: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 161: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 162: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 163: spex.types.v1.ErrorDetail
+	(*v1.PossibleDeviation)(nil),         // 164: spex.types.v1.PossibleDeviation
+	(*v1.LostCommit)(nil),                // 165: spex.types.v1.LostCommit
+	(*v1.Revision)(nil),                  // 166: spex.types.v1.Revision
+	(*durationpb.Duration)(nil),          // 167: google.protobuf.Duration
+	(v1.ModelMode)(0),                    // 168: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 169: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 170: spex.types.v1.Transition
+	(*v1.JointJudgement)(nil),            // 171: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 172: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 173: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 174: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 175: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 176: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 177: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 178: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
 	133, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
@@ -14016,335 +14027,336 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	151, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
 	147, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
 	152, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
-	146, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	146, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	146, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	137, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	147, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
-	146, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	146, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	146, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	153, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	154, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	155, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	156, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	138, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
-	35,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
-	14,  // 28: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	157, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	158, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	159, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	160, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	161, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
-	13,  // 34: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
-	18,  // 35: spex.v1.TransitionBatchRequest.dropped:type_name -> spex.v1.DroppedSteps
-	19,  // 36: spex.v1.DroppedSteps.steps:type_name -> spex.v1.MissingStep
-	146, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
-	146, // 38: spex.v1.MissingStep.until:type_name -> google.protobuf.Timestamp
-	148, // 39: spex.v1.MissingStep.position:type_name -> spex.types.v1.Position
-	16,  // 40: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	162, // 41: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
-	20,  // 42: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
-	23,  // 43: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
-	13,  // 44: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
-	11,  // 45: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
-	17,  // 46: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
-	43,  // 47: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
-	24,  // 48: spex.v1.Call.flush:type_name -> spex.v1.FlushStepsRequest
-	27,  // 49: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
-	28,  // 50: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
-	16,  // 51: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	162, // 52: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
-	21,  // 53: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
-	44,  // 54: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
-	25,  // 55: spex.v1.Answer.flush:type_name -> spex.v1.FlushStepsResponse
-	29,  // 56: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
-	0,   // 57: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	139, // 58: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	146, // 59: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	146, // 60: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	146, // 61: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	156, // 62: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	146, // 63: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	146, // 64: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
-	34,  // 65: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	148, // 66: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	146, // 67: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
-	19,  // 68: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
-	163, // 69: spex.v1.Instance.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
-	32,  // 70: spex.v1.Instance.not_checked:type_name -> spex.v1.NotChecked
-	164, // 71: spex.v1.Instance.lost_commits:type_name -> spex.types.v1.LostCommit
-	33,  // 72: spex.v1.NotChecked.reasons:type_name -> spex.v1.Doubt
-	146, // 73: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	146, // 74: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	146, // 75: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	154, // 76: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	155, // 77: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	156, // 78: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	157, // 79: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	140, // 80: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	158, // 81: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	160, // 82: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	165, // 83: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
-	147, // 84: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
-	152, // 85: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
-	36,  // 86: spex.v1.Step.fold:type_name -> spex.v1.Fold
-	163, // 87: spex.v1.Step.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
-	31,  // 88: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 89: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 90: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 91: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 92: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	31,  // 93: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	35,  // 94: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 95: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 96: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 97: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 98: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 99: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	162, // 100: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	31,  // 101: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	41,  // 102: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 103: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	146, // 104: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
-	41,  // 105: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	48,  // 106: spex.v1.ApplySpecificationRequest.options:type_name -> spex.v1.ApplyOptions
-	166, // 107: spex.v1.ApplyOptions.finish_after:type_name -> google.protobuf.Duration
-	167, // 108: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	168, // 109: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	169, // 110: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	169, // 111: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	169, // 112: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	169, // 113: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	49,  // 114: spex.v1.ApplySpecificationResponse.move:type_name -> spex.v1.InstanceMove
-	2,   // 115: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	146, // 116: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	59,  // 117: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	168, // 118: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
-	54,  // 119: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	167, // 120: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	59,  // 121: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	41,  // 122: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	59,  // 123: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	169, // 124: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	63,  // 125: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	65,  // 126: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	41,  // 127: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	146, // 128: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	146, // 129: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	64,  // 130: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	64,  // 131: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	146, // 132: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	169, // 133: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	169, // 134: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 135: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	67,  // 136: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 137: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	59,  // 138: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	169, // 139: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	67,  // 140: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	59,  // 141: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	169, // 142: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	59,  // 143: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 144: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	169, // 145: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 146: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	146, // 147: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	146, // 148: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	76,  // 149: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	74,  // 150: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
-	146, // 151: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
-	146, // 152: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	146, // 153: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	146, // 154: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	166, // 155: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	146, // 156: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	146, // 157: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	146, // 158: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
-	146, // 159: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	141, // 160: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	146, // 161: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
-	146, // 162: spex.v1.Checked.held_since:type_name -> google.protobuf.Timestamp
-	75,  // 163: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	146, // 164: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	77,  // 165: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
-	75,  // 166: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	146, // 167: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	163, // 168: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
-	146, // 169: spex.v1.BlindSpot.first_time:type_name -> google.protobuf.Timestamp
-	142, // 170: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	143, // 171: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	144, // 172: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	169, // 173: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	154, // 174: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	146, // 175: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	146, // 176: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	170, // 177: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	83,  // 178: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	156, // 179: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	75,  // 180: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	63,  // 181: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	146, // 182: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	146, // 183: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	171, // 184: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	146, // 185: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	77,  // 186: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	153, // 187: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	146, // 188: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	146, // 189: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	146, // 190: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	169, // 191: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	146, // 192: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	59,  // 193: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	85,  // 194: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	85,  // 195: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	169, // 196: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	59,  // 197: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	169, // 198: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	172, // 199: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	146, // 200: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	146, // 201: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	146, // 202: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	169, // 203: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	59,  // 204: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	90,  // 205: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	92,  // 206: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	93,  // 207: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	169, // 208: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	146, // 209: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	146, // 210: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 211: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	169, // 212: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 213: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	97,  // 214: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	95,  // 215: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	96,  // 216: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	82,  // 217: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	41,  // 218: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	103, // 219: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	101, // 220: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	82,  // 221: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	81,  // 222: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	78,  // 223: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	79,  // 224: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	76,  // 225: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	79,  // 226: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	80,  // 227: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	100, // 228: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
-	145, // 229: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
-	173, // 230: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	174, // 231: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	102, // 232: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	146, // 233: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	158, // 234: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	146, // 235: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	166, // 236: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	175, // 237: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	176, // 238: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 239: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	177, // 240: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	106, // 241: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	105, // 242: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	107, // 243: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	107, // 244: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	146, // 245: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	109, // 246: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	110, // 247: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	146, // 248: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	166, // 249: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	166, // 250: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
-	113, // 251: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	113, // 252: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	166, // 253: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	166, // 254: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
-	113, // 255: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 256: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	166, // 257: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	118, // 258: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	118, // 259: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	118, // 260: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	119, // 261: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	110, // 262: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 263: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	166, // 264: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	132, // 265: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 266: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 267: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 268: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 269: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	30,  // 270: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	38,  // 271: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	40,  // 272: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	43,  // 273: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 274: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	45,  // 275: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	22,  // 276: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	24,  // 277: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
-	47,  // 278: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	51,  // 279: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	53,  // 280: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	56,  // 281: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	58,  // 282: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	61,  // 283: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	66,  // 284: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	69,  // 285: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	71,  // 286: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	73,  // 287: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	84,  // 288: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	87,  // 289: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	89,  // 290: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	94,  // 291: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	104, // 292: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	111, // 293: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	114, // 294: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	116, // 295: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	120, // 296: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	122, // 297: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	124, // 298: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	126, // 299: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	128, // 300: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	130, // 301: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 302: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 303: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	21,  // 304: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	20,  // 305: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	37,  // 306: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	39,  // 307: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	42,  // 308: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	44,  // 309: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 310: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	46,  // 311: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	26,  // 312: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	25,  // 313: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
-	50,  // 314: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	52,  // 315: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	55,  // 316: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	57,  // 317: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	60,  // 318: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	62,  // 319: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	68,  // 320: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	70,  // 321: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	72,  // 322: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	99,  // 323: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	86,  // 324: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	88,  // 325: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	91,  // 326: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	98,  // 327: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	108, // 328: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	112, // 329: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	115, // 330: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	117, // 331: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	121, // 332: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	123, // 333: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	125, // 334: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	127, // 335: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	129, // 336: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	131, // 337: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	302, // [302:338] is the sub-list for method output_type
-	266, // [266:302] is the sub-list for method input_type
-	266, // [266:266] is the sub-list for extension type_name
-	266, // [266:266] is the sub-list for extension extendee
-	0,   // [0:266] is the sub-list for field type_name
+	153, // 14: spex.v1.TransitionRequest.export_row:type_name -> spex.types.v1.ExportRow
+	146, // 15: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	146, // 16: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	146, // 17: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	137, // 18: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	147, // 19: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
+	146, // 20: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	146, // 21: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	146, // 22: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	154, // 23: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	155, // 24: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	156, // 25: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	157, // 26: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	138, // 27: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	35,  // 28: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
+	14,  // 29: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
+	158, // 30: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	159, // 31: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	160, // 32: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	161, // 33: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	162, // 34: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	13,  // 35: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
+	18,  // 36: spex.v1.TransitionBatchRequest.dropped:type_name -> spex.v1.DroppedSteps
+	19,  // 37: spex.v1.DroppedSteps.steps:type_name -> spex.v1.MissingStep
+	146, // 38: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
+	146, // 39: spex.v1.MissingStep.until:type_name -> google.protobuf.Timestamp
+	148, // 40: spex.v1.MissingStep.position:type_name -> spex.types.v1.Position
+	16,  // 41: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
+	163, // 42: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	20,  // 43: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
+	23,  // 44: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
+	13,  // 45: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
+	11,  // 46: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
+	17,  // 47: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
+	43,  // 48: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
+	24,  // 49: spex.v1.Call.flush:type_name -> spex.v1.FlushStepsRequest
+	27,  // 50: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
+	28,  // 51: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
+	16,  // 52: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
+	163, // 53: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	21,  // 54: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
+	44,  // 55: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
+	25,  // 56: spex.v1.Answer.flush:type_name -> spex.v1.FlushStepsResponse
+	29,  // 57: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
+	0,   // 58: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
+	139, // 59: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	146, // 60: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	146, // 61: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	146, // 62: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	157, // 63: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	146, // 64: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	146, // 65: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	34,  // 66: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
+	148, // 67: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	146, // 68: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	19,  // 69: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
+	164, // 70: spex.v1.Instance.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
+	32,  // 71: spex.v1.Instance.not_checked:type_name -> spex.v1.NotChecked
+	165, // 72: spex.v1.Instance.lost_commits:type_name -> spex.types.v1.LostCommit
+	33,  // 73: spex.v1.NotChecked.reasons:type_name -> spex.v1.Doubt
+	146, // 74: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	146, // 75: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	146, // 76: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	155, // 77: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	156, // 78: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	157, // 79: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	158, // 80: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	140, // 81: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	159, // 82: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	161, // 83: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	166, // 84: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	147, // 85: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
+	152, // 86: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
+	36,  // 87: spex.v1.Step.fold:type_name -> spex.v1.Fold
+	164, // 88: spex.v1.Step.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
+	31,  // 89: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 90: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 91: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 92: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 93: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	31,  // 94: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	35,  // 95: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 96: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 97: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 98: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 99: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 100: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	163, // 101: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	31,  // 102: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	41,  // 103: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 104: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	146, // 105: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	41,  // 106: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	48,  // 107: spex.v1.ApplySpecificationRequest.options:type_name -> spex.v1.ApplyOptions
+	167, // 108: spex.v1.ApplyOptions.finish_after:type_name -> google.protobuf.Duration
+	168, // 109: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	169, // 110: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	170, // 111: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	170, // 112: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	170, // 113: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	170, // 114: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	49,  // 115: spex.v1.ApplySpecificationResponse.move:type_name -> spex.v1.InstanceMove
+	2,   // 116: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	146, // 117: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	59,  // 118: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	169, // 119: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	54,  // 120: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	168, // 121: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	59,  // 122: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	41,  // 123: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	59,  // 124: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	170, // 125: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	63,  // 126: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	65,  // 127: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	41,  // 128: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	146, // 129: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	146, // 130: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	64,  // 131: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	64,  // 132: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	146, // 133: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	170, // 134: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	170, // 135: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 136: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	67,  // 137: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 138: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	59,  // 139: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	170, // 140: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	67,  // 141: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	59,  // 142: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	170, // 143: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	59,  // 144: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 145: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	170, // 146: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 147: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	146, // 148: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	146, // 149: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	76,  // 150: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	74,  // 151: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
+	146, // 152: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	146, // 153: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	146, // 154: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	146, // 155: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	167, // 156: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	146, // 157: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	146, // 158: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	146, // 159: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
+	146, // 160: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	141, // 161: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	146, // 162: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	146, // 163: spex.v1.Checked.held_since:type_name -> google.protobuf.Timestamp
+	75,  // 164: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	146, // 165: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	77,  // 166: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
+	75,  // 167: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
+	146, // 168: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	164, // 169: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
+	146, // 170: spex.v1.BlindSpot.first_time:type_name -> google.protobuf.Timestamp
+	142, // 171: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	143, // 172: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	144, // 173: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	170, // 174: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	155, // 175: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	146, // 176: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	146, // 177: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	171, // 178: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	83,  // 179: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	157, // 180: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	75,  // 181: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	63,  // 182: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	146, // 183: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	146, // 184: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	172, // 185: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	146, // 186: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	77,  // 187: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	154, // 188: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	146, // 189: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	146, // 190: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	146, // 191: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	170, // 192: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	146, // 193: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	59,  // 194: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	85,  // 195: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	85,  // 196: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	170, // 197: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	59,  // 198: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	170, // 199: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	173, // 200: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	146, // 201: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	146, // 202: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	146, // 203: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	170, // 204: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	59,  // 205: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	90,  // 206: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	92,  // 207: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	93,  // 208: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	170, // 209: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	146, // 210: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	146, // 211: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 212: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	170, // 213: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 214: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	97,  // 215: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	95,  // 216: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	96,  // 217: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	82,  // 218: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	41,  // 219: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	103, // 220: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	101, // 221: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	82,  // 222: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	81,  // 223: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	78,  // 224: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	79,  // 225: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	76,  // 226: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	79,  // 227: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	80,  // 228: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	100, // 229: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
+	145, // 230: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
+	174, // 231: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	175, // 232: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	102, // 233: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	146, // 234: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	159, // 235: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	146, // 236: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	167, // 237: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	176, // 238: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	177, // 239: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 240: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	178, // 241: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	106, // 242: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	105, // 243: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	107, // 244: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	107, // 245: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	146, // 246: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	109, // 247: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	110, // 248: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	146, // 249: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	167, // 250: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	167, // 251: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
+	113, // 252: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	113, // 253: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	167, // 254: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	167, // 255: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
+	113, // 256: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 257: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	167, // 258: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	118, // 259: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	118, // 260: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	118, // 261: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	119, // 262: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	110, // 263: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 264: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	167, // 265: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	132, // 266: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 267: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 268: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 269: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 270: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	30,  // 271: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	38,  // 272: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	40,  // 273: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	43,  // 274: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 275: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	45,  // 276: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 277: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	24,  // 278: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
+	47,  // 279: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	51,  // 280: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	53,  // 281: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	56,  // 282: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	58,  // 283: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	61,  // 284: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	66,  // 285: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	69,  // 286: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	71,  // 287: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	73,  // 288: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	84,  // 289: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	87,  // 290: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	89,  // 291: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	94,  // 292: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	104, // 293: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	111, // 294: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	114, // 295: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	116, // 296: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	120, // 297: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	122, // 298: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	124, // 299: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	126, // 300: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	128, // 301: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	130, // 302: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 303: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 304: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 305: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 306: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	37,  // 307: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	39,  // 308: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	42,  // 309: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	44,  // 310: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 311: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	46,  // 312: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	26,  // 313: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	25,  // 314: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
+	50,  // 315: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	52,  // 316: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	55,  // 317: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	57,  // 318: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	60,  // 319: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	62,  // 320: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	68,  // 321: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	70,  // 322: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	72,  // 323: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	99,  // 324: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	86,  // 325: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	88,  // 326: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	91,  // 327: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	98,  // 328: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	108, // 329: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	112, // 330: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	115, // 331: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	117, // 332: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	121, // 333: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	123, // 334: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	125, // 335: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	127, // 336: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	129, // 337: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	131, // 338: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	303, // [303:339] is the sub-list for method output_type
+	267, // [267:303] is the sub-list for method input_type
+	267, // [267:267] is the sub-list for extension type_name
+	267, // [267:267] is the sub-list for extension extendee
+	0,   // [0:267] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
