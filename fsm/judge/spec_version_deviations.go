@@ -164,7 +164,7 @@ func (sv *SpecVersionState) RetireInto(l ledger.Ledger, level uint32) {
 			names = append(names, r.GetName())
 		}
 	}
-	l.Retire(sv.Key.Namespace, sv.Key.Name, sv.Key.Version, names...)
+	l.Retire(sv.Key.Namespace, sv.Key.Name, sv.Key.Version, level >= feature.RetiredUnchecked, names...)
 	key := func(t model.Transition) ledger.Key { return retiredStepKey(sv.Key, t) }
 	sv.Deviations.Scan(func(d *machine.DeviationStats) bool {
 		if d.Withdrawn > 0 {

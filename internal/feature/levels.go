@@ -334,6 +334,12 @@ const (
 	// OnlyAhead: a forbidden step leads only to a state that lies ahead of its instance, and opens only the deadlines that an allowed step
 	// could still meet.
 	OnlyAhead = 14
+	// LearnedOrder: with a learned model, a step is dropped and listed if only a guessed order would make it a fault, also a source's record.
+	LearnedOrder = 14
+	// StepsAfterRollout: an instance leaves the version of an ended rollout when it takes a removed step, or one that a later file adds.
+	StepsAfterRollout = 14
+	// RetiredUnchecked: the ledger keeps the unchecked findings of a version that is retired.
+	RetiredUnchecked = 14
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

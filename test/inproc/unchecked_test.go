@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/storage/settings"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -108,6 +109,18 @@ func TestAnUncheckedRuleOutlivesItsInstances(t *testing.T) {
 			d.specify(strings.Replace(rentals, "> 0", "> 1", 1))
 			d.must(d.MigrateInstances(d.t.Context(), "rental"))
 			d.collect("b", deposit)
+		},
+		"retired": func(d rentalDesk) {
+			step(d.t, d.Client, "a", "return", "", deposit)
+			for n := range settings.DefaultSpecVersions {
+				d.specify(fmt.Sprintf("%sprune_timeout: %dh\nprunable_states: terminal\n", rentals, n+1))
+			}
+			d.must(d.MigrateInstances(d.t.Context(), "rental"))
+			d.collect("b", deposit)
+			time.Sleep(2 * time.Minute)
+			if slices.ContainsFunc(d.list(&spexv1.ListDeviationsRequest{}).Rules, func(r *spexv1.RuleInfo) bool { return r.SpecVersion == 1 }) {
+				d.t.Fatal("the first version is not retired")
+			}
 		},
 		"after a split and a restart": func(d rentalDesk) {
 			d.cluster.Split(d.t, 2)

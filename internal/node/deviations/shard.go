@@ -61,8 +61,10 @@ func (r reader) read(catalog *catalog.Catalog, most int, now time.Time) *spexv1.
 	accounts := triage.Accounts{}
 	refusalsSettled := now.Add(-settle.ForRefusals(catalog.Settings().SettleTime))
 	for _, e := range entries {
+		isRetired := e.Kind == ledger.Unchecked && e.Version == 0
+		hasNoVersion := isRetired || e.Kind == ledger.Possible || e.UnknownPast() != ""
 		switch _, isOutcome := e.Outcome(); {
-		case (isOutcome || e.Kind == ledger.Possible || e.UnknownPast() != "") && isOfDeleted(catalog, e):
+		case (isOutcome || hasNoVersion) && isOfDeleted(catalog, e):
 		case e.Kind == ledger.Possible:
 			possible = append(possible, e)
 		case isOutcome:

@@ -80,6 +80,15 @@ func (f ListInput) uncheckedRules(req *spexv1.ListDeviationsRequest, checked []*
 		}
 	}
 	counted := len(list)
+	for _, part := range f.BlindSpots { // only the ledger has the cases of retired versions
+		if part.Kind != RuleUnchecked || isListed(part.Spec, part.Rule) || f.Specs[part.Spec].isRemoved(part.Rule) {
+			continue
+		}
+		b := f.retiredUncheckedRule(part.Spec, part.Rule)
+		if b.Count > 0 && nanos(b.LastTime) >= nanos(req.GetSince()) {
+			list = append(list, b)
+		}
+	}
 	for _, part := range f.BlindSpots { // the version that counted an instance may be retired
 		if part.Kind != stillUnchecked || part.Reason != RuleUnchecked || part.Instances == 0 {
 			continue
@@ -115,6 +124,23 @@ func (f ListInput) uncheckedRule(info *spexv1.RuleInfo, young unsettledFindings)
 	if countsTellLastTime(all, parts, young) {
 		b.LastTime = all.GetLastUncheckedTime()
 	}
+	return b
+}
+
+// retiredUncheckedRule returns the blind spot of a rule for the versions that are retired. Its count may be 0.
+func (f ListInput) retiredUncheckedRule(spec, name string) *spexv1.BlindSpot {
+	b := &spexv1.BlindSpot{Kind: RuleUnchecked, Spec: spec, Rule: name, Where: whereUnchecked(name)}
+	parts := slices.DeleteFunc(f.partsOf(RuleUnchecked, spec), func(part *spexv1.BlindSpot) bool {
+		isKept := slices.ContainsFunc(f.Rules, func(info *spexv1.RuleInfo) bool {
+			return info.GetSpec() == spec && info.GetSpecVersion() == part.SpecVersion && rules.UncheckedUnderRule(info.GetCounts()) > 0
+		})
+		return part.Rule != name || isKept
+	})
+	for _, part := range parts {
+		b.Count += part.Count
+	}
+	b.Text = fmt.Sprintf("Rule %q was unchecked for %s of older versions.", name, wording.Count(b.Count, "instance"))
+	addCases(b, parts, f.Specs[spec].decision(ruleSpotID(spec, name)).GetTime(), unsettledFindings{})
 	return b
 }
 

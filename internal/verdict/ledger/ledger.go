@@ -225,16 +225,16 @@ func (l Ledger) namespaces() (names []string) {
 	}
 }
 
-// Retire moves the entries of a retired version to version 0. It drops the entries of unchecked rules, since the version has no instance
-// left. rules names the rules of the version: the list of deviations needs them to tell a renamed rule from a removed one.
-func (l Ledger) Retire(namespace, spec string, version uint64, rules ...string) {
+// Retire moves the entries of a retired version to version 0. It drops those of unchecked findings, unless keepsUnchecked is set. rules
+// names the rules of the version: the list of deviations needs them to tell a renamed rule from a removed one.
+func (l Ledger) Retire(namespace, spec string, version uint64, keepsUnchecked bool, rules ...string) {
 	for _, e := range l.Of(namespace, spec) {
 		if e.Version != version {
 			continue
 		}
 		l.entries.Delete(e)
 		delete(l.groupSizes, groupKey(e.Key))
-		if moved := *e; e.Kind != Unchecked {
+		if moved := *e; keepsUnchecked || e.Kind != Unchecked {
 			moved.Version = 0
 			if e.Rule != "" {
 				moved.Detail = strings.Join(rules, "\n")

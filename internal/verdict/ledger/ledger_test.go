@@ -93,6 +93,6 @@ func TestStatesBeyondTheBoundAndRetiredVersionsStillCount(t *testing.T) {
 		if n := len(l.Of("n", "s")); n > MaxNamed+1 || count != MaxNamed+7 {
 			t.Errorf("version %d: %d entries count %d timeouts", version, n, count)
 		}
-		l.Retire("n", "s", 1)
+		l.Retire("n", "s", 1, true)
 	}
 }
