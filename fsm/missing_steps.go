@@ -342,16 +342,23 @@ func (m missingStepRecorder) endWaitForCause(rec *judge.InstanceRecord, id strin
 // take the excuse back when that cause arrives. arriving is the request id of the step that is being applied, or empty. rec may be nil.
 func (m missingStepRecorder) recordAwaitedCauses(rec *judge.InstanceRecord, arriving string) {
 	in := rec.Instance()
-	if in == nil || in.Deviations == nil || m.entry.Level < feature.AwaitedCauses {
+	mayHaveFault := in != nil && (in.Deviations != nil || in.Awaiting > 0 && m.entry.Level >= feature.LearnedOrder)
+	if !mayHaveFault || m.entry.Level < feature.AwaitedCauses {
 		return
 	}
 	x := judge.FaultExcuser{Judge: m.judge, Version: m.judge.Spec(in.Spec), Key: rec.Key, In: in}
 	for _, st := range m.shard.heldStepsOf(rec.Key).all() {
-		if st.cmd.GetEventTime() == 0 || !judge.MayMove(st.cmd) || !scopeOf(st.cmd).Has(in.Spec.Name) {
+		hasArrivalTime := m.entry.Level >= feature.ArrivalTimes && st.cmd.GetObservation().GetPosition() == nil
+		mayBeEarlier := st.cmd.GetEventTime() != 0 || hasArrivalTime && st.arrived < in.UpdatedAt()
+		if !mayBeEarlier || !judge.MayMove(st.cmd) || !scopeOf(st.cmd).Has(in.Spec.Name) {
 			continue
 		}
 		for _, id := range judge.WithoutID(m.shard.findCauses(rec, st.cmd).missing, arriving) {
-			if entry := m.entryForCause(rec, st, id); entry != nil && x.MayExcuseUntilArrival(entry) {
+			entry := m.entryForCause(rec, st, id)
+			if entry != nil && st.cmd.GetEventTime() == 0 { // only the steps that arrive later have overtaken it
+				entry.From = st.arrived + 1
+			}
+			if entry != nil && x.MayExcuseUntilArrival(entry) {
 				entry.HeldFor = true
 				m.excuseBy(rec, x.Version, in.Missing.With(entry))
 			}

@@ -39,7 +39,7 @@ func (s *Shard) timeOfArrival(rec *judge.InstanceRecord, c *statev1.Step, req *j
 	in, at := rec.Live, req.Arrived
 	if len(in.Missing) > 0 && c.Version == nil {
 		pipeline := s.pipelineFor(rec, s.judge.Spec(in.Spec), c)
-		if missing := pipeline.missingStepFor(req); missing != nil && missing.Followed {
+		if missing := pipeline.missingStepFor(req); missing != nil && missing.Followed && !in.Missing[missing.Index].HeldFor {
 			return pipeline.timeOfFirstAttempt(missing)
 		}
 	}

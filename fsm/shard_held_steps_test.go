@@ -60,8 +60,8 @@ func TestStepsInAnyOrder(t *testing.T) {
 }
 
 // TestUnsureSenders sends some of the steps without the requests that they follow from. These steps may be
-// judged where they do not belong. But every step gets into the instance once, and none is held when everything
-// has arrived.
+// judged where they do not belong. But every step gets into the instance once, or is listed as too late, and none is held when
+// everything has arrived.
 func TestUnsureSenders(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		def, steps := sideBySide(rapid.SliceOfN(rapid.IntRange(1, 3), 1, 3).Draw(rt, "chains"))
@@ -75,7 +75,14 @@ func TestUnsureSenders(t *testing.T) {
 		for _, c := range rapid.Permutation(steps).Draw(rt, "order") {
 			l.Do(c)
 		}
-		if v, ok := s.Instance(key1); !ok || v.Seq != uint64(len(steps)) || len(v.Held) != 0 || s.heldCount != 0 {
+		var dropped uint64
+		entries, _ := s.Ledger("default", "")
+		for _, e := range entries {
+			if why, _ := e.Outcome(); why == ledger.TooLate {
+				dropped += e.Count
+			}
+		}
+		if v, ok := s.Instance(key1); !ok || v.Seq+dropped != uint64(len(steps)) || len(v.Held)+s.heldCount != 0 {
 			rt.Fatalf("the instance is %+v after %d steps, and %d are held", v, len(steps), s.heldCount)
 		}
 	})

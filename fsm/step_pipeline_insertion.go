@@ -36,6 +36,9 @@ type insertionPoint struct {
 	// precedesFault is set if the new step cannot get its rank (the kind unreachable) because it may have happened before a faulty step
 	// that no replay can move.
 	precedesFault bool
+	// fitsOnlyEarlier is set if the new step must be dropped, since a learned model would find a fault at the end of the history that
+	// another rank may avoid.
+	fitsOnlyEarlier bool
 	// untimed says, for a step from a source, whether programs have sent steps without an event time between the time at which it happened
 	// and its arrival. Its order with these steps is unknown.
 	untimed overtakenByUntimedStep
@@ -77,13 +80,26 @@ const (
 func (p *stepPipeline) findInsertionPoint(req *judge.StepRequest) (at insertionPoint) {
 	switch missingStep := p.missingStepFor(req); {
 	case missingStep == nil:
-		at = p.insertionByEvidence(req)
+		at = p.doubtLearnedEnd(p.insertionByEvidence(req), req)
 	case p.judge.IsRivalClaim(p.in, p.cmd) && req.Precedes(p.in.History.At(1)):
 		at = insertionPoint{kind: asBeginning, evidence: req.OrderEvidence, mayReplay: true, missingStep: missingStep}
 	default:
 		at = p.insertionAtMissingStep(missingStep, req)
 	}
 	at.restrictToLevel(p.entry.Level)
+	return at
+}
+
+// doubtLearnedEnd returns the given insertion point, changed so that the step is dropped if only a guessed order makes it a fault in a
+// learned model.
+func (p *stepPipeline) doubtLearnedEnd(at insertionPoint, req *judge.StepRequest) insertionPoint {
+	if !req.HasFlag(judge.Movable|judge.DatedByArrival) || !p.judge.DoubtsLearnedOrder(p.version) {
+		return at
+	}
+	at.fitsOnlyEarlier = p.judge.FitsOnlyEarlier(p.rec, p.version, p.cmd, req)
+	if at.fitsOnlyEarlier && at.kind == atEnd {
+		at.kind = unreachable
+	}
 	return at
 }
 
@@ -104,9 +120,8 @@ func (p *stepPipeline) insertionByEvidence(req *judge.StepRequest) (at insertion
 	}
 	at.byTime = true
 	o, learned := p.cmd.GetObservation(), !p.judge.LooksUp(p.version)
-	// A learned model keeps the order of arrival. A source's record that is too late for that, by the limits of its mapping, was dropped
-	// before it came here (Shard.isTooFarBehind).
-	if learned && o.GetReading() != nil {
+	// Below feature.LearnedOrder, a learned model takes the records of a source as they arrive, but for those that Shard.isTooFarBehind drops.
+	if learned && o.GetReading() != nil && p.entry.Level < feature.LearnedOrder {
 		at.evidence = judge.OrderEvidence{}
 		return at
 	}
@@ -122,7 +137,7 @@ func (p *stepPipeline) insertionByEvidence(req *judge.StepRequest) (at insertion
 // insertionAmongSteps completes an insertion point, the parameter at, for a step that is not the beginning of its instance. It looks for a
 // stored step of the same event, and then for stored steps that happened later.
 func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *judge.StepRequest) insertionPoint {
-	if at.mayReplay {
+	if at.mayReplay || p.judge.DoubtsLearnedOrder(p.version) {
 		at = p.findSameEventStep(at, req)
 	}
 	if at.sameEvent.seq != 0 {

@@ -139,7 +139,7 @@ func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepReque
 	at.sameEvent.guessed = (stored.IsLoggedAction() || next.IsLoggedAction()) && !stored.Stamp.SameService(next.Stamp)
 	// If rules read previous values, a stored step that no replay may cross is not merged: the merged step would let a replay cross it.
 	crossesBarrier := version.RuleSet.Follows() && stored.HasFlag(judge.ReplayBarrier)
-	if seq == 1 || crossesBarrier {
+	if seq == 1 || crossesBarrier || !at.mayReplay {
 		at.kind = besideSameEvent
 	}
 	return at
@@ -199,6 +199,9 @@ func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRe
 // judgeUninserted deals with a late step that no replay can put at its rank. It drops the step, or prepares the instance for taking it at
 // the end of the history: the result then asks for another insertion point. If the instance lists the step as missing, it goes on doing so.
 func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest) stepInsertionResult {
+	if at.fitsOnlyEarlier {
+		return p.dropLate(req)
+	}
 	judged := p.dropOrExcuse(req, at.withinTolerance)
 	if at.missingStep != nil {
 		p.keepMissingStep(at.missingStep)

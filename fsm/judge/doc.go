@@ -107,7 +107,8 @@
 //     is no step, such as a backfill.
 //   - A shard takes a withdrawn step out of its own counts. If another shard has counted the step, as before a split, it keeps a debt,
 //     which readers subtract from the sum of all shards.
-//   - Learning cannot be undone, so a learned model keeps the order of arrival.
+//   - Learning cannot be undone, so a learned model keeps the order of arrival. A step that fits only at an earlier rank is dropped
+//     (judge_learned_order.go).
 //
 // # Missing steps
 //

@@ -90,7 +90,7 @@ const maxRacingSteps = 64
 func (x FaultExcuser) flagRaces() {
 	seq, h := x.In.Latest(), &x.In.History
 	opened := rules.Opened(x.In.Rules, seq)
-	if len(opened) == 0 || !h.At(seq).HasFlag(Movable) {
+	if len(opened) == 0 || !h.At(seq).HasFlag(Movable) && !x.Judge.DoubtsLearnedOrder(x.Version) {
 		return
 	}
 	opener, tolerance := h.At(seq), x.Judge.CloseStepCriteria(x.Version, x.In)
@@ -119,7 +119,8 @@ func (x FaultExcuser) flagRaces() {
 func (x FaultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result) bool {
 	in, missed := x.In, faultOf(f)
 	inReach := in.Seq-f.Seq < maxRacingSteps && in.History.Has(f.Seq-1) // a search also needs the step before the opening one
-	if f.Withdrawn || !slices.Contains(res.Unordered, f) || inReach {
+	isSearched := inReach && !x.Judge.DoubtsLearnedOrder(x.Version)
+	if f.Withdrawn || !slices.Contains(res.Unordered, f) || isSearched {
 		return false
 	}
 	if stored := in.storedFinding(missed); stored != nil && !stored.Withdrawn {

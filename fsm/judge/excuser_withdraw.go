@@ -191,14 +191,17 @@ func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
 
 // MayExcuseUntilArrival reports whether m, a missing step that the instance does not list, may explain a fault that is held against it,
 // and a replay could judge that fault again if the step arrives. Any broken rule after m counts: what m may have done to a rule's totals,
-// previous values and states is known only once a replay has followed the instance through m.
+// previous values and states is known only once a replay has followed the instance through m. With a learned model, no replay is asked
+// for, since m will be too late for its rank in any case.
 func (x FaultExcuser) MayExcuseUntilArrival(m *statev1.MissingStep) bool {
-	if !x.Judge.ReordersSteps(x.Version, x.In) || len(x.In.Missing) >= missingstep.MaxSteps {
+	learned := x.Judge.DoubtsLearnedOrder(x.Version)
+	if !learned && !x.Judge.ReordersSteps(x.Version, x.In) || len(x.In.Missing) >= missingstep.MaxSteps {
 		return false
 	}
 	h, first := &x.In.History, x.FirstSeqAfterMissing(m)
 	bases := x.In.SavedStatesBefore(x.In.FirstRankFrom(first))
-	if len(bases) == 0 || AnyOverdue(bases[0].Rules) || first <= x.In.Migrated {
+	inReach := len(bases) > 0 && !AnyOverdue(bases[0].Rules) && first > x.In.Migrated
+	if !learned && !inReach {
 		return false
 	}
 	x.In = new(*x.In)

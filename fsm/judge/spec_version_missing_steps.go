@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -32,6 +33,11 @@ func (sv *SpecVersionState) MissingStepOf(in *Instance, c *statev1.Step, reason 
 	if m.EventTime == 0 && sv.RuleSet.Counts(c.GetAction()) {
 		m.Event = 0
 	}
+	// A call that is dropped for its rank may have happened before the steps that arrived just before it.
+	isUntimedCall := m.EventTime == 0 && c.GetObservation().GetPosition() == nil
+	if isUntimedCall && reason == missingstep.TooLate && tolerance.threads {
+		m.EventTime = arrived
+	}
 	switch {
 	case m.EventTime == 0:
 	case sv.Definition.GetArrivalOrder(), sv.beforeBeginning(in, m.Until):
@@ -43,6 +49,7 @@ func (sv *SpecVersionState) MissingStepOf(in *Instance, c *statev1.Step, reason 
 			m.Until = arrived
 		}
 		lost := Step{Time: arrived, StepPayload: PayloadOf(c)}
+		lost.EventTime = m.EventTime
 		if tolerance.sourcesApart {
 			lost.OrderEvidence = EvidenceOf(c, &StepRequest{StepPayload: lost.StepPayload, Arrived: arrived}, arrived)
 		}

@@ -1,0 +1,151 @@
+package judge
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// A learned model judges no step again, so it cannot try another order. It therefore asks before it judges a step whether the end of the
+// history is only a guess that would accuse the instance. The shard drops such a step, and records it as missing.
+
+// DoubtsLearnedOrder reports whether a version has a learned model, for which an order that is not proved is no ground for a finding.
+func (j *Judge) DoubtsLearnedOrder(version *SpecVersionState) bool {
+	return j.Entry.Level >= feature.LearnedOrder && !j.LooksUp(version) && j.UsesOrderEvidence(version)
+}
+
+// FitsOnlyEarlier reports whether the new step c leaves a fault at the end of the history that an earlier rank may avoid, and that rank
+// fits the evidence. The version must have a learned model.
+func (j *Judge) FitsOnlyEarlier(rec *InstanceRecord, version *SpecVersionState, c *statev1.Step, req *StepRequest) bool {
+	in := rec.Live
+	rivals := in.rivalsOf(&Step{Time: j.Entry.Now, StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence}, j.CloseStepCriteria(version, in))
+	if len(rivals) == 0 || version.Frontiers == nil {
+		return false
+	}
+	steps, err := j.PlanSteps(nil, rec.Key, version, in.State, c)
+	if err != nil || len(steps) == 0 {
+		return false
+	}
+	own := steps[len(steps)-1]
+	fits := len(steps) == 1 && j.FitsAtEnd(version, in, own, req, !own.Kind.jumps(&own.T))
+	if fits && in.Run == nil && !j.learnsForbidden(version, own.T) {
+		return false
+	}
+	run, action := version.recentRun(in), actionInRun(own.Kind, &own.T)
+	atEnd := run.violationsWith(0, action)
+	violates := atEnd > run.violations(run.actions)
+	// Steps that belong before a rival may still be on their way, and missing ones may have led up to the new step.
+	moved := []string{action}
+	if violates || version.Table().Moves(action) {
+		moved = append(moved, furtherSteps)
+	}
+	if len(moved) > 1 && len(in.Missing) > 0 {
+		moved = slices.Insert(moved, 0, furtherSteps)
+	}
+	for i, rival := range rivals[:min(len(rivals), len(run.actions))] {
+		isOther := rival.T.Action != own.T.Action
+		if isOther && run.violationsWith(i+1, moved...) < atEnd {
+			return true
+		}
+		// If the actions alone do not forbid the step, its state or a rule does, and the rival may have changed what these depend on.
+		changes := isOther && (rival.T.From != rival.T.To || version.RuleSet.Counts(rival.T.Action))
+		mayDecide := !fits && !violates && (changes || version.RuleSet.Follows())
+		if mayDecide && run.violationsWith(i+1, moved...) == atEnd {
+			return true
+		}
+	}
+	return false
+}
+
+// rivalsOf returns the steps at the end of the history that the new step next may have happened before, the last one first.
+func (in *Instance) rivalsOf(next *Step, c closeStepCriteria) (rivals []*Step) {
+	when := next.TimelineStep(in.Seq+1, 0)
+	for seq := in.Seq; seq > 1 && in.History.Has(seq) && len(rivals) < MaxCloseSteps; seq-- {
+		st := in.History.At(seq)
+		old := st.TimelineStep(seq, 0)
+		if when.Follows(&old, true) || old.Time <= when.Time && !st.IsCloseTo(next, c) {
+			break
+		}
+		rivals = append(rivals, st)
+	}
+	return rivals
+}
+
+// actionRun is the recent steps of an instance without their states, whose names a learned model may choose freely.
+type actionRun struct {
+	frontiers *model.Frontiers
+	// start is where in the specification the instance was before the actions.
+	start   model.Frontier
+	actions []string
+}
+
+// In an actionRun, anySteps stands for steps that may lead anywhere, and furtherSteps for any number of allowed ones.
+const (
+	anySteps     = spec.Resync
+	furtherSteps = ""
+)
+
+func (sv *SpecVersionState) recentRun(in *Instance) actionRun {
+	run := actionRun{frontiers: sv.Frontiers, start: sv.Frontiers.Anywhere()}
+	for _, seq := range in.History.UpTo(in.Latest(), MaxReplayed) {
+		st := in.History.At(seq)
+		if seq == 1 && !in.Adopted && st.Verdict == typesv1.Verdict_VERDICT_OK {
+			run.start = sv.Frontiers.Start()
+			continue
+		}
+		run.actions = append(run.actions, actionInRun(st.Kind, st.T))
+	}
+	return run
+}
+
+// actionInRun returns the action of a step as an actionRun has it.
+func actionInRun(kind StepKind, t *model.Transition) string {
+	if kind.jumps(t) {
+		return anySteps
+	}
+	return t.Action
+}
+
+// violationsWith counts the violations of the run with more actions, which go before the given number of its last ones.
+func (r actionRun) violationsWith(overtaken int, more ...string) int {
+	return r.violations(slices.Insert(slices.Clone(r.actions), len(r.actions)-overtaken, more...))
+}
+
+// violations counts the actions that the specification forbids. After each of them, the instance may be anywhere.
+func (r actionRun) violations(actions []string) (n int) {
+	at := r.start
+	for _, action := range actions {
+		switch action {
+		case anySteps:
+			at = r.frontiers.Anywhere()
+		case furtherSteps:
+			at = r.ahead(at)
+		default:
+			at = r.frontiers.Step(at, action)
+		}
+		if at.Violation() == model.Forbidden {
+			at, n = r.frontiers.Anywhere(), n+1
+		}
+	}
+	return n
+}
+
+// ahead returns a frontier with the nodes of f, and all that any steps lead to from there.
+func (r actionRun) ahead(f model.Frontier) model.Frontier {
+	steps := r.frontiers.Table().Steps
+	nodes, seen := slices.Clone(f.Weak), make([]bool, len(steps))
+	for i := 0; i < len(nodes); i++ {
+		for _, step := range steps[nodes[i]] {
+			if !seen[step.To] {
+				nodes, seen[step.To] = append(nodes, step.To), true
+			}
+		}
+	}
+	slices.Sort(nodes)
+	nodes = slices.Compact(nodes)
+	return model.Frontier{Strict: nodes, Weak: nodes}
+}
