@@ -21,7 +21,8 @@ source: {postgres: {tables: [orders, payments]}}
 steps:
   - {spec: order, table: orders, id: '"order-" + string(e.after.id)', state: e.after.status, begins: e.op == "c"}
   - {spec: order, table: payments, once: "true", id: '"order-" + string(e.after.order_id)', action: '"authorize"'}
-  - {spec: order, table: payments, once: e.after.status == "settled", id: '"order-" + string(e.after.order_id)', action: '"capture"'}
+  - {spec: order, table: payments, once: e.after.status == "settled", id: '"order-" + string(e.after.order_id)', action: '"capture"',
+     ignore: [pending]}
   - {spec: order, table: payments, once: e.after.receipt != null, id: '"order-" + string(e.after.order_id)', action: '"receipt"'}
   - {spec: order, table: payments, id: '"order-" + string(e.after.order_id)', action: '"save"'}
 `
@@ -34,14 +35,15 @@ rules:
 `
 )
 
-// TestPostgresPayments ships orders whose payments begin as pending, a status that the mapping does not name. Only a change to
-// another such status may be a capture.
+// TestPostgresPayments ships orders whose payments begin as pending, a status that the mapping ignores. A status that it does not know
+// may be a capture.
 func TestPostgresPayments(t *testing.T) {
 	t.Parallel()
 	const (
 		insert = "insert into payments (id, order_id) values (#, #)"
 		retry  = "update payments set tries = tries + 1 where id = #"
 		settle = "update payments set status = 'settled' where id = #"
+		booked = "insert into payments (id, order_id, status) values (#, #, 'booked')"
 		rename = "update payments set status = 'booked' where id = #"
 	)
 	// Each text of a story is one transaction.
@@ -61,17 +63,21 @@ func TestPostgresPayments(t *testing.T) {
 		"10": {[]string{insert, retry, rename, retry}, "possible"},
 		"11": {[]string{insert + ";" + rename + ";" + retry}, "possible"},
 		"12": {[]string{insert, "update payments set status = 'booked', receipt = 'r' where id = #"}, "possible"},
+		"13": {[]string{booked}, "possible"},
+		"14": {[]string{booked, retry, settle}, "fine"},
 	}
 	for _, identity := range []string{"default", "full"} {
 		t.Run("replica identity "+identity, func(t *testing.T) {
 			t.Parallel()
 			d := startDatabase(t)
 			d.sql("%s; alter table payments replica identity %s", paymentsSQL, identity)
+			d.sql("insert into orders values (20), (21); insert into payments values (20, 20, 'pending'), (21, 21, 'booked')")
 			d.spex.spex("spec", "apply", d.write("order.yaml", paymentsSpec))
 			ingest := d.shell("spex ingest " + d.write("payments.yaml", paymentsMapping))
 			d.await("ingest to follow", func() bool { return strings.Contains(ingest.output(), "following changes") })
 
-			want := map[string]string{}
+			d.sql("update orders set status = 'shipped'")
+			want := map[string]string{"order-20": "proved", "order-21": "possible"}
 			for number, story := range stories {
 				d.sql("insert into orders values (%s)", number)
 				for _, transaction := range story.transactions {

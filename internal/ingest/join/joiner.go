@@ -224,12 +224,3 @@ func (j *Joiner) linked(key uint64) {
 		j.found.forget(key)
 	}
 }
-
-// countUnknown counts an existing row if an unknown value keeps it from making a fact true.
-func (j *Joiner) countUnknown(ctx context.Context, f *mapping.Fact, row rows.Row) {
-	var d *mapping.Doubt
-	j.out.Map(ctx, func(m *mapping.Mapper) { d = m.UnknownInRow(f, row, j.copies.lookup(j.copies.Now())) })
-	if d != nil {
-		j.out.Doubt(f.Table+", existing row, "+j.copies.tables[f.Table].Describe(row), d)
-	}
-}

@@ -15,23 +15,13 @@ func (c *commit) mayMiss(m *mapping.Mapper, f *mapping.Fact, key uint64, n net) 
 		return false
 	}
 	c.unknownRows.put(key, n.After)
-	if n.Inserted {
-		return c.insertMayMiss(m, f, n)
-	}
-	if n.Known {
+	switch {
+	case n.Inserted:
+		before = ""
+	case n.Known:
 		before = n.Before
 	}
-	return m.UpdateMayMiss(f, before, n.After, c.then(), c.now())
-}
-
-// insertMayMiss is mayMiss for a new row, which the transaction may also have updated.
-func (c *commit) insertMayMiss(m *mapping.Mapper, f *mapping.Fact, n net) bool {
-	first := c.change(n.First)
-	insert := rows.Row(first.JSON)
-	if first.MayHaveExisted || m.InsertMayMiss(f, insert, c.now()) {
-		return true
-	}
-	return m.UpdateMayMiss(f, insert.Get(afterPath), n.After, c.now(), c.now())
+	return m.MayMiss(f, before, n.After, c.then(), c.now())
 }
 
 // maxUnknownBytes bounds unknownRows, and entryBytes is what a row takes there beside its text.

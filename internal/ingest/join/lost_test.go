@@ -58,34 +58,36 @@ name: shop
 source: {postgres: {tables: [orders, payments]}}
 steps:
   - {spec: order, table: orders, id: '"o" + string(e.after.id)', state: e.after.status, begins: e.op == "c"}
-  - {spec: order, table: payments, once: e.after.status == "done" && e.after.amount >= 0, id: '"o" + string(e.after.order_id)', action: '"pay"'}
+  - {spec: order, table: payments, once: e.after.status == "done" && e.after.amount >= 0, id: '"o" + string(e.after.order_id)', action: '"pay"',
+     ignore: [asked]}
   - {spec: order, table: payments, id: '"o" + string(e.after.order_id)', action: '"ask"', %s}`
 		eachRow, inserts, large, all = `once: "true"`, `when: e.op == "c"`, "once: e.after.amount > 5", "on_delete: skip"
 	)
 	of := func(status string, order any, amount int) row {
 		return row{"status": status, "order_id": order, "amount": amount}
 	}
-	open, saved, renamed := of("open", 1, 1), of("open", 1, 2), of("booked", 1, 9)
+	asked, open, saved, renamed := of("asked", 1, 1), of("open", 1, 1), of("open", 1, 2), of("booked", 1, 9)
 	for name, c := range map[string]struct {
 		other        string
 		transactions [][]row
 		marks        int
 	}{
-		"an insert":                        {eachRow, [][]row{{open}}, 0},
-		"an insert, chosen by when":        {inserts, [][]row{{open}}, 0},
+		"an insert":                        {eachRow, [][]row{{open}}, 1},
+		"an insert, chosen by when":        {inserts, [][]row{{open}}, 1},
 		"an insert that is no step":        {large, [][]row{{open}}, 1},
 		"an insert, and a step for all":    {all, [][]row{{open}}, 1},
-		"saved again":                      {eachRow, [][]row{{open}, {saved}, {open}}, 0},
-		"saved again at once":              {inserts, [][]row{{open, saved}}, 0},
-		"linked later":                     {eachRow, [][]row{{of("open", nil, 1)}, {open}}, 0},
-		"linked at once":                   {eachRow, [][]row{{of("open", nil, 1), open}}, 0},
-		"renamed":                          {eachRow, [][]row{{open}, {renamed}, {renamed}}, 1},
-		"renamed at once":                  {eachRow, [][]row{{open, renamed, renamed}}, 1},
-		"renamed, and saved again":         {eachRow, [][]row{{open}, {renamed, renamed}}, 1},
+		"saved again":                      {eachRow, [][]row{{open}, {saved}, {open}}, 1},
+		"saved again at once":              {inserts, [][]row{{open, saved}}, 1},
+		"never linked":                     {eachRow, [][]row{{of("open", nil, 1)}}, 0},
+		"linked later":                     {eachRow, [][]row{{of("open", nil, 1)}, {open}}, 1},
+		"linked at once":                   {eachRow, [][]row{{of("open", nil, 1), open}}, 1},
+		"renamed":                          {eachRow, [][]row{{asked}, {renamed}, {renamed}}, 1},
+		"renamed at once":                  {eachRow, [][]row{{asked, renamed, renamed}}, 1},
+		"renamed, and saved again":         {eachRow, [][]row{{asked}, {renamed, renamed}}, 1},
 		"renamed, and another step":        {large, [][]row{{of("open", 1, -1)}, {renamed}}, 1},
 		"renamed, and linked later":        {large, [][]row{{of("booked", nil, 1)}, {of("booked", 1, 1)}}, 1},
 		"renamed before the rest holds":    {eachRow, [][]row{{of("open", 1, -1)}, {of("booked", 1, -1)}, {renamed}}, 1},
-		"back from a value that is wanted": {eachRow, [][]row{{open}, {of("done", 1, -1)}, {open}}, 1},
+		"back from a value that is wanted": {eachRow, [][]row{{asked}, {of("done", 1, -1)}, {open}}, 1},
 	} {
 		for _, oldRows := range []bool{true, false} {
 			r := newRig(t, fmt.Sprintf(text, c.other))
@@ -118,6 +120,19 @@ steps:
 		r.deliver()
 		if len(r.lost) != marks {
 			t.Errorf("an existing row that is saved again, old rows %v: marks %v", oldRows, r.lost)
+		}
+	}
+}
+
+func TestAnExistingRowWithAnUnknownValueLeavesItsTotalsUnknown(t *testing.T) {
+	text := strings.Replace(shop, `'"pay"', data:`, `'"pay"', ignore: [open], data:`, 1)
+	for status, unknown := range map[string]bool{"done": false, "open": false, "booked": true} {
+		r := newRig(t, text)
+		r.tables["orders"][1] = row{"id": 1, "status": "new"}
+		r.tables["payments"][7] = row{"id": 7, "status": status, "order_id": 1}
+		r.adopt(source.Adoption{})
+		if len(r.steps) != 1 || r.steps[0].GetPast().GetMore() != unknown {
+			t.Errorf("%s: %v", status, r.steps)
 		}
 	}
 }

@@ -21,8 +21,10 @@ const partBytes = 30 << 10
 // What an entry of a past begins with.
 const (
 	aStep, aLink = "s", "l"
-	// aDoubt stands for a row that could not be mapped, so that the totals of its instance are unknown.
+	// aDoubt stands for a row that could not be mapped, so that the totals of its instance are unknown. It comes first.
 	aDoubt = "?"
+	// anUnknown stands for a row with an unknown value, which the totals of its instance may lack. It comes last.
+	anUnknown = "~"
 )
 
 // past has the facts of a snapshot by their instances, while the existing rows are read.
@@ -126,8 +128,8 @@ func (p *past) load(ctx context.Context, from source.Database) error {
 func (p *past) note(ctx context.Context, f *mapping.Fact, key string, row rows.Row) (bad error) {
 	var facts []*request
 	p.out.Map(ctx, func(m *mapping.Mapper) { facts, bad = m.Facts(f, row, p.copies.lookup(p.copies.Now())) })
-	if len(facts) == 0 && bad == nil && p.Only == nil {
-		p.countUnknown(ctx, f, row)
+	if len(facts) == 0 && bad == nil {
+		p.doubtUnknown(ctx, f, row)
 	}
 	once := onceKey(f, key)
 	for _, step := range facts {
@@ -152,6 +154,22 @@ func (p *past) note(ctx context.Context, f *mapping.Fact, key string, row rows.R
 		}
 	}
 	return bad
+}
+
+// doubtUnknown counts an existing row if an unknown value keeps it from making a fact true. The value may be the new name of one that
+// counts, so the totals of the row's instance are unknown.
+func (p *past) doubtUnknown(ctx context.Context, f *mapping.Fact, row rows.Row) {
+	var d *mapping.Doubt
+	p.out.Map(ctx, func(m *mapping.Mapper) { d = m.UnknownInRow(f, row, p.copies.lookup(p.copies.Now())) })
+	if d == nil {
+		return
+	}
+	if d.Instance != "" && f.Kind != mapping.Link {
+		p.copies.Set(p.prefix(d.Instance)+anUnknown, "")
+	}
+	if p.Only == nil {
+		p.out.Doubt(f.Table+", existing row, "+p.copies.tables[f.Table].Describe(row), d)
+	}
 }
 
 // meanwhile prepares a step that comes before the snapshot, and reports whether to send it. p is nil after the existing rows.
@@ -262,7 +280,7 @@ func (p *past) fill(step *request, from string) (rest string) {
 		case kind == aLink:
 			step.Links = append(step.Links, key[1:])
 		case step.Past == nil:
-		case kind == aDoubt: // it comes first. The past stays open, and so its totals are unknown
+		case kind == aDoubt, kind == anUnknown: // the past stays open, and so its totals are unknown
 			step.Past.More = true
 			return ""
 		default:

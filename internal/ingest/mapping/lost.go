@@ -47,9 +47,6 @@ func (p *Mapper) noteLost(r *source.Record, find Lookup, failed func(*Step) bool
 	}
 	failure := p.err
 	c := change{record: p.record.JSON, then: find, now: find}
-	if r.MayHaveExisted {
-		c.record = withOp(c.record, update)
-	}
 	for i, s := range p.m.Steps {
 		if s.once || !p.reaches(s) {
 			continue

@@ -10,7 +10,8 @@ import (
 )
 
 // An unknown value may be the new name of a value that a step waits for. It stands for a missing step only if it is what its record
-// has to tell. An update tells the values that it changes. Any other record tells one thing, and a step that has chosen it says what.
+// has to tell. An insert tells all values of its row, and an update those that it changes. An event tells one thing, and a step that has
+// chosen it says what.
 
 // A change is a record, with the rows to which keys have led before it and after it.
 type change struct {
@@ -18,8 +19,8 @@ type change struct {
 	then, now Lookup
 }
 
-// The results of opOf for an insert and an update.
-const insert, update = "c", "u"
+// update is the result of opOf for an update.
+const update = "u"
 
 var flatOpPath = jsonrecords.PathOf("__op")
 
@@ -30,11 +31,6 @@ func opOf(record jsonrecords.Value) string {
 		return ""
 	}
 	return op
-}
-
-func withOp(record jsonrecords.Value, op string) jsonrecords.Value {
-	quoted := jsonrecords.Value(`"` + op + `"`)
-	return record.With("op", quoted).With("__op", quoted).Resolved()
 }
 
 // earlier returns the record with the old row in the place of the new one. Without an old row, that place has null.
@@ -49,19 +45,12 @@ func (p *Mapper) missingBy(s *Step, c change) *vocabulary {
 	if !could || by == nil {
 		return nil
 	}
-	if opOf(c.record) == update {
-		if !p.keepsValues(s, by, c) {
-			return by
-		}
-		couldBeStep := func(old *Mapper) bool {
-			could, _ := old.couldHold(s, s.terms)
-			return could
-		}
-		if p.didBefore(s, c, couldBeStep) {
-			return nil
-		}
+	couldBeStep := func(old *Mapper) bool {
+		could, _ := old.couldHold(s, s.terms)
+		return could
 	}
-	if p.isChosen(s, by, c) {
+	isOldNews := opOf(c.record) == update && p.keepsValues(s, by, c) && p.didBefore(s, c, couldBeStep)
+	if isOldNews {
 		return nil
 	}
 	return by
@@ -109,70 +98,40 @@ func (p *Mapper) inAnyCase(s *Step, record jsonrecords.Value, find Lookup, test 
 	return passes
 }
 
-// isChosen reports whether another step of the specification has chosen the record, or the element of a list, that has an unknown value.
-func (p *Mapper) isChosen(s *Step, v *vocabulary, c change) bool {
-	from := originOf(c.record)
+// isChosen reports whether another step of the specification has chosen the present event, or the element of its list, that has an
+// unknown value. The condition of that step must ask for a field of its own.
+func (p *Mapper) isChosen(s *Step, v *vocabulary) bool {
+	from := originOf(p.record.JSON)
 	return slices.ContainsFunc(p.m.Steps, func(o *Step) bool {
 		switch {
 		case o == s || o.Spec != s.Spec || !o.admits(from):
 			return false
 		case v.Subject.ReadsItem():
-			return o.hasListOf(s) && slices.ContainsFunc(o.fieldsBeyond(s, c), expr.InItem) && meets(o.when.Expr, p.record)
+			return o.hasListOf(s) && slices.ContainsFunc(o.fieldsBeyond(s), expr.InItem) && meets(o.when.Expr, p.record)
 		}
-		return p.inAnyCase(o, c.record, c.now, func(q *Mapper) bool { return q.chooses(o, s, c) })
+		chooses := func(q *Mapper) bool { return meets(o.when.Expr, q.record) && q.quietly(o.id.Expr) != "" }
+		return len(o.fieldsBeyond(s)) > 0 && p.inAnyCase(o, p.record.JSON, nil, chooses)
 	})
 }
 
-// chooses reports whether the present record is a step o for a reason that not every record of the step s has: the row has become
-// a fact, the condition asks for a field of its own, or the record is an insert and an update would not do.
-func (p *Mapper) chooses(o, s *Step, c change) bool {
-	holds := func(q *Mapper) bool { return o.when == nil || meets(o.when.Expr, q.record) }
-	switch {
-	case !holds(p) || p.quietly(o.id.Expr) == "":
-		return false
-	case o.once:
-		return opOf(c.record) == insert || !p.didBefore(o, c, holds)
-	case len(o.fieldsBeyond(s, c)) > 0:
-		return true
-	}
-	return opOf(c.record) == insert && (p.needsInsert(o.when) || p.needsInsert(o.begins))
-}
-
 // fieldsBeyond returns the fields of the application that the condition of a step reads, and that another step does not need anyway.
-func (s *Step) fieldsBeyond(other *Step, c change) [][]string {
+func (s *Step) fieldsBeyond(other *Step) [][]string {
 	if s.when == nil {
 		return nil
 	}
 	needed := slices.Concat(other.when.Paths(), other.id.Paths())
 	return slices.DeleteFunc(slices.Clone(s.when.Paths()), func(path []string) bool {
-		isOp := path[0] == "op" && opOf(c.record) != ""
 		leadsTo := func(field []string) bool { return len(field) >= len(path) && slices.Equal(field[:len(path)], path) }
-		return isOp || inEnvelope(path) || slices.ContainsFunc(needed, leadsTo)
+		return inEnvelope(path) || slices.ContainsFunc(needed, leadsTo)
 	})
 }
 
-// needsInsert reports whether a condition holds for the present insert, and would not if the row were saved again. x may be nil.
-func (p *Mapper) needsInsert(x *expression) bool {
-	if x == nil || !meets(x.Expr, p.record) {
-		return false
-	}
-	savedAgain := withOp(p.record.JSON.With("before", cmp.Or(p.record.JSON.Get(afterPath), "null")), update)
-	return !meets(x.Expr, expr.Record{JSON: savedAgain})
-}
-
-// InsertMayMiss reports whether an unknown value in the record of an insert stands for a missing step of a fact.
-func (p *Mapper) InsertMayMiss(f *Fact, record jsonrecords.Value, find Lookup) bool {
-	return p.mayMiss(f, change{record: record, then: find, now: find})
-}
-
-// UpdateMayMiss is InsertMayMiss for the rows before and after an update. old is "" if it is not known.
-func (p *Mapper) UpdateMayMiss(f *Fact, old, row jsonrecords.Value, then, now Lookup) bool {
+// MayMiss reports whether an unknown value in a changed row stands for a missing step of a fact. old is "" if the row is new, or its
+// old values are not known.
+func (p *Mapper) MayMiss(f *Fact, old, row jsonrecords.Value, then, now Lookup) bool {
 	const form = `{"op":"u","before":%s,"after":%s,"source":{"schema":%q,"table":%q}}`
 	record := fmt.Sprintf(form, cmp.Or(old, "null"), row, f.schema, f.Table)
-	return p.mayMiss(f, change{record: jsonrecords.Value(record), then: then, now: now})
-}
-
-func (p *Mapper) mayMiss(f *Fact, c change) bool {
+	c := change{record: jsonrecords.Value(record), then: then, now: now}
 	misses := func(q *Mapper) bool { return q.quietly(f.id.Expr) != "" && q.missingBy(f.Step, c) != nil }
-	return p.inAnyCase(f.Step, c.record, c.now, misses)
+	return p.inAnyCase(f.Step, c.record, now, misses)
 }

@@ -81,14 +81,11 @@ func TestWhichChangesOfARowMayBeAMissingStep(t *testing.T) {
 	}
 	due, changed := row("due", 1, 1), row("cleared", 1, 2)
 	for name, c := range map[string]struct{ step, other, op, before, after, want string }{
-		"a chosen insert":                  {repaid, inserts, "c", "null", due, "listed"},
-		"an insert without an old row":     {repaid, ", when: e.before == null", "c", "null", due, "listed"},
-		"an insert that begins":            {repaid, `, begins: e.op == "c"`, "c", "null", due, "listed"},
-		"an insert chosen by a column":     {repaid, fees, "c", "null", changed, "listed"},
+		"a chosen insert":                  {repaid, inserts, "c", "null", due, "missing"},
+		"an insert that begins":            {repaid, `, begins: e.op == "c"`, "c", "null", due, "missing"},
+		"an insert chosen by a column":     {repaid, fees, "c", "null", changed, "missing"},
 		"an insert that no step takes":     {repaid, fees, "c", "null", due, "missing"},
-		"an insert, and any record":        {repaid, "", "c", "null", due, "missing"},
-		"an insert, and any change":        {repaid, `, when: e.op != "d" && e.source.table == "t"`, "c", "null", due, "missing"},
-		"an insert, and any beginning":     {repaid, ", begins: true", "c", "null", due, "missing"},
+		"an ignored insert":                {repaid + ", ignore: [due]", inserts, "c", "null", due, "known"},
 		"the same value":                   {repaid, inserts, "u", due, row("due", 1, 2), "listed"},
 		"the same value, and a transition": {repaid + ` && e.before.status != "repaid"`, inserts, "u", due, due, "listed"},
 		"another value":                    {repaid, inserts, "u", due, changed, "missing"},
@@ -105,12 +102,8 @@ func TestWhichChangesOfARowMayBeAMissingStep(t *testing.T) {
 		}
 	}
 
-	entering := source.Record{JSON: `{"op":"c","before":null,"after":` + changed + "}", MayHaveExisted: true}
-	if got := fateOf(t, entering, step+repaid, step+inserts); got != "missing" {
-		t.Errorf("an insert that may be an update: %s", got)
-	}
 	const flat = `spec: loan, id: e.loan, action: '"a"', when: `
-	for op, want := range map[string]string{"c": "listed", "u": "missing"} {
+	for op, want := range map[string]string{"c": "missing", "u": "missing"} {
 		r := source.Record{JSON: `{"__op":"` + op + `",` + changed[1:]}
 		if got := fateOf(t, r, flat+`e.status == "repaid"`, flat+`e.__op == "c"`, flat+`e.__op == "u" && e.fee > 1`); got != want {
 			t.Errorf("flattened, %s: %s, want %s", op, got, want)

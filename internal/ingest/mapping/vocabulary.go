@@ -270,7 +270,7 @@ func (p *Mapper) isUnknown(s *Step, v *vocabulary) bool {
 		return false
 	}
 	isRow := opOf(p.record.JSON) != ""
-	return isRow || !p.isChosen(s, v, change{record: p.record.JSON})
+	return isRow || !p.isChosen(s, v)
 }
 
 // hasUnknownValue is isUnknown without regard to the steps that read other fields.
