@@ -216,6 +216,16 @@ func TestPostgresGapAndTruncate(t *testing.T) {
 	t.Parallel()
 	d := startDatabase(t)
 	d.setUpQueue(0)
+	d.spex.spex("spec", "apply", d.write("job.yaml", queueSpec+"timeouts: {active: 1000h}"))
+	expectDeletedEarly := func(count int) {
+		t.Helper()
+		j := d.shell("spex deviations --summary -o json")
+		<-j.done
+		entry := fmt.Sprintf(`(?s)"kind": "deleted_early",[^{}]*"count": %d\b.*deleted in the state \\"active`, count)
+		if !regexp.MustCompile(entry).MatchString(j.output()) {
+			t.Errorf("want %d instances that were deleted early:\n%s", count, j.output())
+		}
+	}
 	d.sql("insert into job (state) values ('created'), ('active'), ('active')")
 	ingest := d.shell("spex ingest jobs.yaml")
 	d.settle()
@@ -231,8 +241,11 @@ func TestPostgresGapAndTruncate(t *testing.T) {
 	if got, want := fmt.Sprint(d.histories()), "map[1:[created completed] 3:[active completed] 4:[active created]] map[4:true]"; got != want {
 		t.Errorf("after the gap: %s, want %s", got, want)
 	}
+	expectDeletedEarly(1)
+	d.sql("update job set state = 'active' where id = 4")
 	d.sql("truncate job")
 	d.settle()
+	expectDeletedEarly(2)
 	ingest.end(syscall.SIGTERM)
 	if states, _ := d.histories(); len(states) > 0 || !regexp.MustCompile(`(?s)gap: changes were lost.*gaps +1`).MatchString(ingest.output()) {
 		t.Errorf("after TRUNCATE: %v\n%s", states, ingest.output())
