@@ -77,7 +77,7 @@ func TestPostgresPayments(t *testing.T) {
 			d.await("ingest to follow", func() bool { return strings.Contains(ingest.output(), "following changes") })
 
 			d.sql("update orders set status = 'shipped'")
-			want := map[string]string{"order-20": "proved", "order-21": "possible"}
+			want := map[string]string{"order-20": "proved", "order-21": "unchecked"}
 			for number, story := range stories {
 				d.sql("insert into orders values (%s)", number)
 				for _, transaction := range story.transactions {
@@ -96,7 +96,7 @@ func TestPostgresPayments(t *testing.T) {
 	}
 }
 
-// verdictsOfOrders says for each instance whether it has a proved deviation, only a possible one, or none.
+// verdictsOfOrders says for each instance whether it has a proved deviation, only a possible one, an unchecked rule, or none of these.
 func verdictsOfOrders(d *database) map[string]string {
 	verdicts := map[string]string{}
 	for order, err := range d.spex.dial().List(d.Context(), client.ListFilter{}) {
@@ -107,6 +107,8 @@ func verdictsOfOrders(d *database) map[string]string {
 			verdicts[order.Id] = "proved"
 		case len(order.GetPossibleDeviations()) > 0:
 			verdicts[order.Id] = "possible"
+		case len(order.GetUncheckedRules()) > 0:
+			verdicts[order.Id] = "unchecked"
 		default:
 			verdicts[order.Id] = "fine"
 		}

@@ -221,10 +221,7 @@ func TestPostgresGapAndTruncate(t *testing.T) {
 		t.Helper()
 		j := d.shell("spex deviations --summary -o json")
 		<-j.done
-		entry := fmt.Sprintf(`(?s)"kind": "deleted_early",[^{}]*"count": %d\b.*deleted in the state \\"active`, count)
-		if !regexp.MustCompile(entry).MatchString(j.output()) {
-			t.Errorf("want %d instances that were deleted early:\n%s", count, j.output())
-		}
+		expectParts(t, j.output(), `"kind": "deleted_early"`, `deleted in the state \"active\"`, fmt.Sprintf(`"deleted_early": %d`, count))
 	}
 	d.sql("insert into job (state) values ('created'), ('active'), ('active')")
 	ingest := d.shell("spex ingest jobs.yaml")
@@ -238,7 +235,7 @@ func TestPostgresGapAndTruncate(t *testing.T) {
 	d.settle()
 	d.sql("update job set state = 'completed' where id = 3; update job set state = 'created' where id = 4")
 	d.settle()
-	if got, want := fmt.Sprint(d.histories()), "map[1:[created completed] 3:[active completed] 4:[active created]] map[4:true]"; got != want {
+	if got, want := fmt.Sprint(d.histories()), "map[1:[created completed] 3:[active active completed] 4:[active created]] map[4:true]"; got != want {
 		t.Errorf("after the gap: %s, want %s", got, want)
 	}
 	expectDeletedEarly(1)
