@@ -89,7 +89,7 @@ func (s *Shard) PlanMigration(
 			err = refused
 			return
 		}
-		only.ChangesHeirs = supersedes || target.Successor.Record != nil
+		only.ChangesHeirs = supersedes || target.Successor.Record != nil || len(migrator.endedRollouts(target)) > 0
 		if supersedes && after == "" {
 			only.Deferred = deferred.countDeferred(target)
 		}
@@ -195,6 +195,7 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) machine.Result {
 	until := min(cmp.Or(c.GetUntil(), s.machine.Now), s.machine.Now)
 	migrator := s.lazyMigrator()
 	migrator.setSuccessor(to, c.GetSupersededVersions(), until)
+	migrator.endRollouts(to)
 	var moves []Move
 	changes := ruleDiffsByVersion{}
 	for _, in := range c.GetInstances() {
@@ -494,7 +495,7 @@ func (m lazyMigrator) withPredecessors(to machine.SpecKey, superseded []uint64) 
 	all := slices.Clone(superseded)
 	for key, version := range m.judge.Specs {
 		next := m.successorOf(version)
-		if next == nil || judge.TalliedSpec(key) != judge.TalliedSpec(to) {
+		if next == nil || isForOtherStepsOnly(version) || judge.TalliedSpec(key) != judge.TalliedSpec(to) {
 			continue
 		}
 		if next.Key == to || slices.Contains(superseded, next.Key.Version) {

@@ -38,7 +38,7 @@ func (s *Shard) applyObservation(c *statev1.Step) machine.Result {
 	if _, read := s.lookUpPosition(key, rec, o, o.GetBehind()); o.GetBehind() != nil && read == positionUnread {
 		return machine.Refuse(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "the step of %q that was sent before this one has failed", key.ID)
 	}
-	rec = s.lazyMigrator().migrateIfDue(rec)
+	rec = s.lazyMigrator().migrateBefore(rec, c)
 	if isSkipped(c) {
 		return s.missingSteps().applySkipped(key, rec, c)
 	}

@@ -84,7 +84,9 @@ func (s *Shard) CountStates(namespace, spec string) []StateCount {
 	})
 	var list []StateCount
 	for _, c := range counts {
-		if version := s.judge.Spec(c.Spec); s.lazyMigrator().successorOf(version) != nil && s.judge.TerminalStatusOf(version, c.State) == judge.IsTerminal {
+		version := s.judge.Spec(c.Spec)
+		movesLazily := s.lazyMigrator().successorOf(version) != nil && !isForOtherStepsOnly(version)
+		if movesLazily && s.judge.TerminalStatusOf(version, c.State) == judge.IsTerminal {
 			c.Heir = version.Successor.Record.Version
 		}
 		if c.Instances > 0 {

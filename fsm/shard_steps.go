@@ -28,7 +28,7 @@ func (s *Shard) applyStep(c *statev1.Step) machine.Result {
 	if err := refuseOutsideScope(rec, c.GetSpecs()); err != nil {
 		return machine.Result{Err: err}
 	}
-	rec = s.lazyMigrator().migrateIfDue(rec)
+	rec = s.lazyMigrator().migrateBefore(rec, c)
 	body := s.stepBody(c)
 	asked := model.Transition{Action: c.GetAction(), To: c.GetToState()}
 	if rec != nil {

@@ -71,6 +71,14 @@ func (c Counts) Begin(spec Spec, first uint64) {
 	}
 }
 
+// First returns the first version of a specification since it was last deleted, or 0 if it has no counts.
+func (c Counts) First(spec Spec) uint64 {
+	if all, ok := c[spec]; ok {
+		return all.first
+	}
+	return 0
+}
+
 // Forget removes the counts of a specification.
 func (c Counts) Forget(spec Spec) { delete(c, spec) }
 
