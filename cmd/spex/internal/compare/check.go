@@ -14,7 +14,6 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/model/picture"
-	"github.com/spexio/spex/internal/verdict/happened"
 	"github.com/spexio/spex/internal/verdict/lookup"
 )
 
@@ -47,7 +46,8 @@ forbidden, but lacks parts of the specification) and BRANCHING_MISMATCH (choices
 at different points).
 
 Unless the model is learned, the command checks what instances did, which an export writes
-to .NAME.happened beside the model, and also compares states by name. It does not check
+to .NAME.happened beside the model, and also compares states by name. Without that file, a
+model that only repeats its specification cannot be checked. The command does not check
 rules and timeouts: 'spex deviations' does.
 
 The command warns about models that are still learning and about specifications without
@@ -124,15 +124,11 @@ func drawPictures(ctx context.Context, dir string, specs map[string]loadedSpec, 
 	return nil
 }
 
-// warnAboutModels warns about learning models, models that tell nothing, and specifications without a model.
+// warnAboutModels warns about learning models, and specifications without a model.
 func warnAboutModels(a *cli.App, out checkJSON) {
 	for _, m := range out.Models {
 		if m.Learning {
 			a.Warnf("%s is in learning mode: in production it would accept every step; set 'Learning mode: false'", m.File)
-		}
-		if m.onlySpec {
-			a.Warnf("%s is missing: if %s is an export, it only repeats its specification, and nothing was checked; export again, and keep both files",
-				happened.Path(m.File), m.File)
 		}
 	}
 	for _, name := range out.SpecsWithoutModel {

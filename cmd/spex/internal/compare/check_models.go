@@ -151,7 +151,13 @@ func checkModel(path string, specs map[string]loadedSpec, name string, modelOf m
 		return out
 	}
 	modelOf[loaded.spec.Name] = path
-	if out.compared, out.onlySpec, err = happened.Read(path, loaded.spec.Proto(), f.Transitions); err == nil {
+	var onlySpec bool
+	out.compared, onlySpec, err = happened.Read(path, loaded.spec.Proto(), f.Transitions)
+	if onlySpec {
+		err = fmt.Errorf("nothing was checked, since the model only repeats its specification and %s is missing: "+
+			"export again and keep both files, or add 'model: learned' to %s if your program has learned the model", happened.Path(path), loaded.file)
+	}
+	if err == nil {
 		out.Transitions = len(out.compared)
 		err = compareModel(&out, loaded.spec, out.compared)
 	}

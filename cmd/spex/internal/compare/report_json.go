@@ -136,7 +136,6 @@ type checkedModelJSON struct {
 	Error       string      `json:"error"`       // why it could not be checked, or empty
 	Report      *reportJSON `json:"report"`      // specification (left) against model; null after an error, or unless it has one initialisation
 
-	// compared and onlySpec are what happened.Read has returned.
+	// compared is what happened.Read has returned.
 	compared []model.Transition
-	onlySpec bool
 }
