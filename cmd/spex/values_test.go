@@ -28,8 +28,8 @@ func TestValuesGetOneVerdict(t *testing.T) {
 		{field: `"price":"1.000,31 €"`, broken: "cheap"},
 		{field: `"price":"1.200"`, flags: "--decimal-mark comma", keys: "decimal_mark: comma", broken: "cheap"},
 		{field: `"price":1000.3000000000001`},
-		{field: `"due":1777888799000`, broken: "in-time"},
-		{field: `"due":"2026-05-04 07:00"`, flags: "--time-zone America/Chicago", keys: "time_zone: America/Chicago"},
+		{field: `"due":1746352799000`, broken: "in-time"},
+		{field: `"due":"2025-05-04 07:00"`, flags: "--time-zone America/Chicago", keys: "time_zone: America/Chicago"},
 		{field: `"due":"0001-01-01T00:00:00Z"`},
 		{field: `"used":"01:00:01"`, broken: "short"},
 	} {
@@ -37,7 +37,7 @@ func TestValuesGetOneVerdict(t *testing.T) {
 			s := session{t, sh}
 			sh.env["SPEX_NAMESPACE"] = fmt.Sprint("values-", i)
 			s.says("spec apply rental.yaml", 0)
-			s.write("rentals.jsonl", `{"case":7,"action":"book","time":"2026-05-04T09:00:00Z"}`+"\n"+`{"case":7.0,"action":"return","time":"2026-05-04 12:00:00 +0200",`+c.field+"}\n")
+			s.write("rentals.jsonl", `{"case":7,"action":"book","time":"2025-05-04T09:00:00Z"}`+"\n"+`{"case":7.0,"action":"return","time":"2025-05-04 12:00:00 +0200",`+c.field+"}\n")
 			s.write("m.yaml", "name: m\nsource: {jsonl: {file: rentals.jsonl, state_dir: state}}\n"+c.keys+`
 steps:
   - {spec: rental, id: e.case, action: e.action, begins: e.action == "book", time: e.time, data: {price: e.price, due: e.due, used: e.used}}`)

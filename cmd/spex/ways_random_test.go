@@ -343,7 +343,7 @@ func jsonLines(from, to int, workflows ...workflow) string {
 	for _, w := range workflows {
 		for _, records := range w.cases {
 			for i, r := range records {
-				line := map[string]any{"spec": w.name, "id": r.id, "time": timeOfHour(r.hour)}
+				line := map[string]any{"spec": w.name, "id": r.id, "no": i, "time": timeOfHour(r.hour)}
 				for name, value := range r.data() {
 					line[name] = value
 				}
@@ -395,7 +395,7 @@ func (w workflow) entries(begins bool) (entries []string) {
 
 // flags say how spex log check and spex replay read the log.
 func (w workflow) flags() []string {
-	flags := "--case id --timestamp time --until " + timeOfHour(lastHour).Format(time.RFC3339)
+	flags := "--case id --sequence no --timestamp time --until " + timeOfHour(lastHour).Format(time.RFC3339)
 	switch {
 	case !w.state:
 		flags += " --activity action --actions-only"

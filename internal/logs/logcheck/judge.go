@@ -296,7 +296,8 @@ func (res *Result) add(p *Plan, s *fsm.Checked) {
 // addPossible adds the finding for a possible deviation, in place of the one that only calls its step unchecked. The findings of that step
 // begin at the index first. A rule that is possibly broken keeps its unchecked finding.
 func (res *Result) addPossible(first int, f Finding) {
-	i := slices.IndexFunc(res.Findings[first:], func(old Finding) bool { return old.Kind == Unchecked && old.Rule == f.Rule })
+	isVague := func(old Finding) bool { return old.Kind == Unchecked && old.Rule == f.Rule && old.ListedAs == "" }
+	i := slices.IndexFunc(res.Findings[first:], isVague)
 	switch {
 	case i < 0:
 		res.Findings = append(res.Findings, f)
