@@ -38,13 +38,10 @@ func (j *Judge) FitsOnlyEarlier(rec *InstanceRecord, version *SpecVersionState, 
 	run, action := version.recentRun(in), actionInRun(own.Kind, &own.T)
 	atEnd := run.violationsWith(0, action)
 	violates := atEnd > run.violations(run.actions)
-	// Steps that belong before a rival may still be on their way, and missing ones may have led up to the new step.
+	// Other steps that belong before a rival may be missing, or still on their way.
 	moved := []string{action}
 	if violates || version.Table().Moves(action) {
-		moved = append(moved, furtherSteps)
-	}
-	if len(moved) > 1 && len(in.Missing) > 0 {
-		moved = slices.Insert(moved, 0, furtherSteps)
+		moved = []string{furtherSteps, action, furtherSteps}
 	}
 	for i, rival := range rivals[:min(len(rivals), len(run.actions))] {
 		isOther := rival.T.Action != own.T.Action
