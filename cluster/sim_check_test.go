@@ -35,8 +35,8 @@ type checks struct {
 	// the request ids of steps that may be held.
 	holds   map[string]*checkedHold
 	byEvent map[int64]string
-	// timed has the identifiers to which a step with an event time was sent.
-	timed map[machine.Key]bool
+	// mayLack has the identifiers to which a step with an event time was sent, or of which one was dropped.
+	mayLack map[machine.Key]bool
 	// drops has the request ids of the steps that were dropped when they arrived.
 	drops map[string]bool
 	// causes has the request ids that steps have named.
@@ -90,7 +90,7 @@ func newChecks(w *world) *checks {
 	return &checks{
 		w: w, shards: map[uint32]*fsm.Shard{}, catalog: catalog.New(), steps: map[machine.StepRef]*checkedStep{}, requests: map[string]*checkedStep{},
 		runs: map[runKey]*checkedRun{}, versions: map[machine.Key][]checkedVersion{}, logTime: map[uint32]int64{}, holds: map[string]*checkedHold{}, byEvent: map[int64]string{}, verdict: map[string]typesv1.Verdict{},
-		drops: map[string]bool{}, causes: map[string]bool{}, timed: map[machine.Key]bool{}, refused: map[string]uint64{},
+		drops: map[string]bool{}, causes: map[string]bool{}, mayLack: map[machine.Key]bool{}, refused: map[string]uint64{},
 	}
 }
 

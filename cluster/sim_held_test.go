@@ -41,7 +41,7 @@ func (c *clients) follow(wr *write, req *spexv1.TransitionRequest) {
 	at := 1<<62 + int64(c.number)
 	req.EventTime = timestamppb.New(time.Unix(0, at))
 	c.w.check.byEvent[at] = wr.request
-	c.w.check.timed[wr.key] = true
+	c.w.check.mayLack[wr.key] = true
 	if wr.cause = c.promised[wr.key]; wr.cause == "" {
 		wr.cause = c.requestID()
 		c.promised[wr.key] = wr.cause
@@ -92,10 +92,13 @@ func (c *checks) noteRefusal(index uint64, step *statev1.Step) {
 }
 
 // mayBeLate reports whether anything shows that a step may belong before the last one of its instance: an event time, a step that
-// names it as its cause, or its refusal before that last step.
+// names it as its cause, its refusal before that last step, or its arrival within 100 ms of that step, since no sender names a thread.
 func (c *checks) mayBeLate(request string, cmd *statev1.Step, last *checkedStep) bool {
 	refusal, wasRefused := c.refused[request]
-	return cmd.GetEventTime() != 0 || c.causes[request] || wasRefused && refusal <= last.index
+	wasRefusedBefore := wasRefused && refusal <= last.index
+	races := c.logTime[last.shard]-last.logged <= int64(100*time.Millisecond)
+	hasEvidence := cmd.GetEventTime() != 0 || c.causes[request]
+	return hasEvidence || wasRefusedBefore || races
 }
 
 // dropped checks a step that arrived too late: a learned model gives it no place. The step must belong before a step that is
@@ -113,7 +116,7 @@ func (c *checks) dropped(request string, cmd *statev1.Step, v *fsm.StepResult) {
 	case v.Ref != run.last.ref || v.State != run.last.to:
 		c.w.fail("the dropped request %s leaves %v in %q, which was %v in %q (I3)", request, v.Ref, v.State, run.last.ref, run.last.to)
 	}
-	c.drops[request] = true
+	c.drops[request], c.mayLack[v.Ref.Key] = true, true
 }
 
 // wasDropped checks the answer that a step is dropped: on its arrival or at the end of its hold, and for good (I1, I2).
@@ -128,13 +131,13 @@ func (c *clients) wasDropped(wr *write) {
 }
 
 // withdrawn reports whether the shard has announced that a missing step excuses a step. A retry of that step is then answered as ok.
-// Only a step with an event time can come too late or be lost here, so the instance must have been sent one.
+// The instance must have been sent a step with an event time, which can come too late or be lost, or a step must have been dropped.
 func (c *checks) withdrawn(s *checkedStep) bool {
 	page := c.shard(s.shard).Reports(0, reports.Filter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_WITHDRAWN}}, 1<<20)
 	for _, r := range page.Reports {
 		if machine.StepRefOf(r.Step) == s.ref && r.Finding.GetReason() == typesv1.UncheckedReason_UNCHECKED_REASON_MISSING_STEP {
 			c.w.trace("%v was withdrawn for a step that is %s", s.ref, r.Finding.GetText())
-			return c.timed[s.ref.Key]
+			return c.mayLack[s.ref.Key]
 		}
 	}
 	return false
