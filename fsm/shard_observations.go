@@ -249,7 +249,7 @@ func (s *Shard) observe(key machine.Key, rec *judge.InstanceRecord, c *statev1.S
 	}
 	switch {
 	case in == nil && mayBegin(o):
-		return s.beginObserved(key, rec, c, req)
+		return s.beginObserved(key, rec, s.asReturnedRow(rec, c), req)
 	case in == nil:
 		return s.sourceWaits().skipOrHold(key, rec, c, req)
 	case s.missingSteps().mayBeOfRival(rec, c):
@@ -375,6 +375,7 @@ func (s *Shard) storeNoStep(key machine.Key, rec *judge.InstanceRecord, c *state
 	if remember || effect == judge.EffectForgotten {
 		s.editRecord(key, rec, func(next *judge.InstanceRecord) {
 			if effect == judge.EffectForgotten {
+				s.noteDeletedRow(next)
 				s.endInstance(next)
 			}
 			if remember {

@@ -913,8 +913,8 @@ type bookedJob struct {
 	state string
 	steps []string
 	last  time.Time
-	// pruned is set while only its tombstone is left.
-	pruned bool
+	// pruned is set while only its tombstone is left, and deleted if a record has caused that.
+	pruned, deleted bool
 }
 
 func (j *bookedJob) add(action, to string, fine bool, now time.Time) {
@@ -927,6 +927,12 @@ func (b jobBook) see(r sighting, now time.Time) {
 		switch {
 		case r.mode == statev1.Observation_MODE_FORGET, r.mode == statev1.Observation_MODE_SKIP_UNKNOWN:
 			return
+		case j.deleted:
+			returns := r.to != "created" && (r.to == j.state || jobActions[j.state+" "+r.to] != "")
+			if returns && r.mode == statev1.Observation_MODE_BEGINS {
+				r.mode = statev1.Observation_MODE_ADOPT
+			}
+			j = nil
 		case r.mode != statev1.Observation_MODE_ADOPT:
 			j = nil
 		case r.to == j.state && cmp.Or(r.from, r.to) == r.to:
@@ -938,7 +944,9 @@ func (b jobBook) see(r sighting, now time.Time) {
 	}
 	switch {
 	case r.mode == statev1.Observation_MODE_FORGET:
-		delete(b, r.id)
+		if j != nil {
+			j.steps, j.pruned, j.deleted = nil, true, true
+		}
 		return
 	case j == nil && r.mode == statev1.Observation_MODE_SKIP_UNKNOWN, j != nil && r.mode == statev1.Observation_MODE_SNAPSHOT:
 		return

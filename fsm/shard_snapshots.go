@@ -233,6 +233,7 @@ func writeInstanceRecords(r *judge.InstanceRecord, emit func(*statev1.Record) er
 		Earlier:        r.EarlierVersions,
 		Positions:      r.Positions.Records(),
 		State:          r.PrunedIn,
+		DeletedIn:      r.DeletedIn,
 	}
 	rec.Missing = *r.MissingSteps()
 	for _, a := range r.Window.Ahead() {
@@ -636,7 +637,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *ju
 		Positions:   positions.RestoreAll(r.GetPositions()),
 	}
 	if !r.GetLive() {
-		rec.PrunedIn = r.GetState()
+		rec.PrunedIn, rec.DeletedIn = r.GetState(), r.GetDeletedIn()
 	}
 	steps := judge.StepHistory{First: r.GetFirstKept()}
 	if spare != nil {

@@ -350,6 +350,9 @@ func (r deliveryRun) judge(lives map[string][]parcelEvent, delivery string) {
 	faulty, found := 0, 0
 	for id, life := range lives {
 		isWrong := isFaulty(life, r.mapping)
+		if !r.mapping.byAction && r.mapping.whole && life[0].Is == "booked" { // the log may have no record of a creation
+			inDoubt[id] = unchecked[id]
+		}
 		if isWrong {
 			faulty++
 		}

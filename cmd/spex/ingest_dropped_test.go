@@ -118,15 +118,21 @@ func TestChangesOfRowsAreCheckedOrListed(t *testing.T) {
 	emptied := &saleTable{now: table.now}
 	emptied.write("c", nil, &saleRow{Status: "unpaid"}, 0)
 	emptied.write("t", nil, nil, 0)
+	moved, shipped := &saleTable{now: table.now}, &saleRow{Status: "shipped"}
+	moved.write("r", nil, shipped, 0)
+	moved.write("d", shipped, nil, 0)
+	moved.write("c", nil, shipped, 0)
 	for name, c := range map[string]struct {
 		mapping string
 		table   *saleTable
 		want    map[string]int
 	}{
-		"defaults": {"steps: [" + states + "}]", table, table.unchecked},
-		"said":     {"unknown: adopt\nsteps: [" + states + ", forget_in: [unpaid, paid, shipped, refunded]}, " + refunds + "]", table, nil},
-		"emptied":  {"steps: [" + states + "}]", emptied, map[string]int{"source_lost emptied": 1}},
-		"kept":     {"on_delete: skip\nsteps: [" + states + "}]", emptied, nil},
+		"defaults":         {"steps: [" + states + "}]", table, table.unchecked},
+		"said":             {"unknown: adopt\nsteps: [" + states + ", forget_in: [unpaid, paid, shipped, refunded]}, " + refunds + "]", table, nil},
+		"emptied":          {"steps: [" + states + "}]", emptied, map[string]int{"source_lost emptied": 1}},
+		"moved":            {"steps: [" + states + "}]", moved, map[string]int{"adoption": 2}},
+		"moved-on-purpose": {"unknown: adopt\nsteps: [" + states + "}]", moved, nil},
+		"kept":             {"on_delete: skip\nsteps: [" + states + "}]", emptied, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
@@ -177,6 +183,14 @@ func TestLinesAreCheckedOrListed(t *testing.T) {
 		s := start(t, steps+timed, "a shipped 01", "a refunded 02")
 		s.says("ingest m.yaml", 1, "1 instance adopted")
 		s.write("m.yaml", "name: m\nunknown: adopt\nsource: {jsonl: {file: a.log}}\n"+steps+timed)
+		s.says("ingest m.yaml --read-again", 0)
+	})
+	t.Run("no-creation", func(t *testing.T) {
+		s := start(t, "steps: [{spec: sale, id: e.id, state: e.is, begins: true"+timed, "a paid 01", "a shipped 02")
+		s.says("ingest m.yaml", 1, "possible deviation", "Send the action of each step")
+		s.says("deviations", 0, "No deviations")
+		s.write("m.yaml", "name: m\nsource: {jsonl: {file: a.log}}\n"+
+			`steps: [{spec: sale, id: e.id, state: e.is, action: '{"paid": "pay", "shipped": "ship"}[e.is]', begins: true`+timed)
 		s.says("ingest m.yaml --read-again", 0)
 	})
 	t.Run("begun-late", func(t *testing.T) {

@@ -42,6 +42,8 @@ type InstanceRecord struct {
 	// PrunedIn is the state that the instance had when it was pruned, if a source reported its steps, and otherwise empty. If the source
 	// tells of the identifier again, the instance is adopted in that state.
 	PrunedIn string
+	// DeletedIn is the state that the instance had when a source deleted it, and otherwise empty.
+	DeletedIn string
 	// Positions says how far each source was read for the identifier, and may be nil. Like Window, it outlives the instance.
 	Positions *positions.SourcePositions
 	// CacheEntry belongs to package recordstore, which keeps here its cache entry for this record, to spare a look-up. It is nil for a new

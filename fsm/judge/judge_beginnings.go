@@ -10,9 +10,11 @@ import (
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
+	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // This file decides which record of a source begins an instance, if the first to arrive was not the first to happen. A record that says
@@ -30,7 +32,7 @@ func hasWholeHistory(c *statev1.Step) bool {
 
 // FirstStepAfter is FirstStepFor for an instance that may have missing steps. If one of these may have happened before c, a record of a
 // whole history, then c need not be the first record. So it does not begin the instance in a forbidden state, but is a step after the
-// beginning, which the missing step may explain.
+// beginning, which the missing step may explain. So is a record that may be the first step, if the source has no record of the creation.
 func (j *Judge) FirstStepAfter(
 	missing missingstep.Steps, version *SpecVersionState, c *statev1.Step, ended string,
 ) (first StepFromObservation, continues bool) {
@@ -38,10 +40,17 @@ func (j *Judge) FirstStepAfter(
 	if !hasWholeHistory(c) || !j.LooksUp(version) || version.allowsByName(first.T) {
 		return first, continues
 	}
-	if len(missing.By(cmp.Or(c.GetEventTime(), j.Entry.Now))) == 0 {
+	if len(missing.By(cmp.Or(c.GetEventTime(), j.Entry.Now))) == 0 && !j.mayBeFirstStep(version, c) {
 		return first, continues
 	}
 	return StepFromObservation{T: model.Init(version.Definition.GetInitialState())}, true
+}
+
+// mayBeFirstStep reports whether c names only a state, to which one step leads from the initial state.
+func (j *Judge) mayBeFirstStep(version *SpecVersionState, c *statev1.Step) bool {
+	onlyState := c.GetAction() == "" && c.GetObservation().GetFromState() == ""
+	return onlyState && j.Entry.Level >= feature.FirstStates &&
+		version.ActionBetween(version.Definition.GetInitialState(), c.GetToState()) != spec.Unknown
 }
 
 // NoteClaim adds to e, the order evidence of the beginning that the observation c makes, what it takes to hand that beginning to an earlier
@@ -58,6 +67,9 @@ func (j *Judge) NoteClaim(e *OrderEvidence, version *SpecVersionState, c *statev
 	}
 	if hasWholeHistory(c) && !continues && c.GetAction() != "" {
 		e.EditExtra().RecordAction = strings.Clone(c.GetAction())
+	}
+	if hasWholeHistory(c) && continues && j.mayBeFirstStep(version, c) {
+		e.EditExtra().Supposed = true
 	}
 }
 
@@ -164,7 +176,8 @@ func (j *Judge) beatsFirstClaim(version *SpecVersionState, in *Instance, begin *
 	case next.Time < old.Time:
 		return !next.Near(&old) || version.looksLikeCreation(begin) || !version.looksLikeCreation(first)
 	case next.Time == old.Time, begin.IsCloseTo(first, j.CloseStepCriteria(version, in)):
-		return version.looksLikeCreation(begin) && !version.looksLikeCreation(first)
+		mendsBeginning := begin.Extra.GetSupposed() && version.forbids(first)
+		return mendsBeginning || version.looksLikeCreation(begin) && !version.looksLikeCreation(first)
 	}
 	return false
 }
@@ -278,5 +291,19 @@ func (x FaultExcuser) doubtGuessedBeginning(seq uint64) {
 	}
 	if !x.Version.allowsByName(byTime) {
 		x.addPossibleDeviation(possible.FoundBy(possible.OfStep(byTime, seq), x.Version.Key.Version), possible.SourceClock, false)
+	}
+}
+
+// doubtSupposedBeginning gives the instance a possible deviation if the step seq is its first record, and names only the state after the
+// first step. The source may have no record of a creation, or the instance may have begun in that state.
+func (x FaultExcuser) doubtSupposedBeginning(seq uint64) {
+	h := &x.In.History
+	if seq == 1 || !h.Has(1) || !h.At(1).Extra.GetSupposed() {
+		return
+	}
+	st := h.At(seq)
+	if h.Before(seq) == 1 && st.Kind == StepInferred && st.Verdict == typesv1.Verdict_VERDICT_OK {
+		begun := possible.OfStep(model.Init(st.T.To), seq)
+		x.addPossibleDeviation(possible.FoundBy(begun, x.Version.Key.Version), missingstep.NoAction, false)
 	}
 }

@@ -315,7 +315,10 @@ func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Insta
 	if !unreported || !nothingLost || !j.DeadlineApplies(version, TimeoutDeadline, in.State) {
 		return impossible
 	}
-	if !(FaultExcuser{j, version, key, in}).excusesTimeoutBySkew(req, due) {
+	x := FaultExcuser{j, version, key, in}
+	if j.isUndatedRecord(req) {
+		x.addUndatedDeviation(version.possibleTimeout(&in.History, last, in.State))
+	} else if !x.excusesTimeoutBySkew(req, due) {
 		j.ReportTimeout(key, in, due)
 	}
 	return impossible

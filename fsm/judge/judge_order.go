@@ -324,9 +324,9 @@ func (j *Judge) timeWasSetBack(in *Instance, seq uint64) bool {
 // A record that only repeats the state of its instance is no step, until a late record goes before it. If a job's records say running,
 // queued and running, and the second arrives last, then the third is its second start.
 
-// maxRepeats is how many records that have only repeated its state a step remembers. The oldest go first. A late record among
-// those then leads back to the state at the first record that is left, so two such late records may seem to follow each other directly.
-const maxRepeats = 8
+// maxRepeats is how many records that have only repeated its state a step remembers. The oldest go first, and the time forgottenRepeats
+// stands for them.
+const maxRepeats, forgottenRepeats = 8, 0
 
 // NoteRepeat makes the step seq remember that the request req, which came after it, has only repeated its state. It reports whether it has
 // changed the instance. It does nothing unless the request is from a source that is ordered by its times alone.
@@ -338,11 +338,16 @@ func (j *Judge) NoteRepeat(in *Instance, seq uint64, req *StepRequest) bool {
 	st := *in.History.At(seq)
 	times := st.Extra.GetRepeatedAt()
 	i, known := slices.BinarySearch(times, req.EventTime)
-	if known || req.EventTime <= st.Happened() || req.EventTime > req.Arrived {
+	known = known || i == 1 && times[0] == forgottenRepeats
+	if known || req.EventTime < j.earliestRepeatAfter(st.Happened()) || req.EventTime > req.Arrived {
 		return false
 	}
 	times = slices.Insert(slices.Clone(times), i, req.EventTime)
-	st.EditExtra().RepeatedAt = times[max(0, len(times)-maxRepeats):]
+	kept := times[max(0, len(times)-maxRepeats):]
+	if len(times) > maxRepeats && j.Entry.Level >= feature.ForgottenRepeats {
+		kept = append([]int64{forgottenRepeats}, kept...)
+	}
+	st.EditExtra().RepeatedAt = kept
 	in.History.Set(seq, st)
 	return true
 }
@@ -352,8 +357,8 @@ func (j *Judge) NoteRepeat(in *Instance, seq uint64, req *StepRequest) bool {
 // judged again.
 func (j *Judge) ReviseRepeat(rec *InstanceRecord, version *SpecVersionState, at int64, c *statev1.Step) *HistoryRevision {
 	in := rec.Live
-	seq, i := in.firstRepeatAfter(at)
-	if seq == 0 || c.GetToState() == in.History.At(seq).T.To || version.Table().OnlyStays(c.GetAction()) {
+	seq, i := j.interruptedRepeat(version, in, at, c)
+	if seq == 0 {
 		return nil
 	}
 	j.saveIfDue(version, in)
@@ -370,9 +375,38 @@ func (j *Judge) ReviseRepeat(rec *InstanceRecord, version *SpecVersionState, at 
 	return j.reviseFrom(in.History.Rank(seq)+1, rec, version, &draft)
 }
 
-// firstRepeatAfter looks for a later record that has repeated the state in which the instance was at a time. It returns the step that
-// remembers the record, or 0, and the index of the record in the list of that step.
-func (in *Instance) firstRepeatAfter(at int64) (seq uint64, index int) {
+// IsAmongForgottenRepeats reports whether c, a new step of the time at, may change a state that records have repeated since, which the
+// instance has forgotten. Nothing then tells when the instance came back to that state.
+func (j *Judge) IsAmongForgottenRepeats(version *SpecVersionState, in *Instance, at int64, c *statev1.Step) bool {
+	seq, i := j.interruptedRepeat(version, in, at, c)
+	if i != 1 {
+		return false
+	}
+	times := in.History.At(seq).Extra.GetRepeatedAt()
+	return times[0] == forgottenRepeats && at < times[1]
+}
+
+// earliestRepeatAfter returns the earliest time of a repeat that may have happened after a step of the time at.
+func (j *Judge) earliestRepeatAfter(at int64) int64 {
+	if j.Entry.Level < feature.TiedRepeats {
+		return at + 1
+	}
+	return max(at, forgottenRepeats+1)
+}
+
+// interruptedRepeat is firstRepeatAfter for a new step c of the time at. It finds nothing if c cannot change the repeated state. c may be
+// nil.
+func (j *Judge) interruptedRepeat(version *SpecVersionState, in *Instance, at int64, c *statev1.Step) (seq uint64, index int) {
+	seq, index = in.firstRepeatAfter(at, j.earliestRepeatAfter(at))
+	if seq == 0 || c.GetToState() == in.History.At(seq).T.To || version.Table().OnlyStays(c.GetAction()) {
+		return 0, 0
+	}
+	return seq, index
+}
+
+// firstRepeatAfter looks for a record from the time since on that has repeated the state in which the instance was at the time at. It
+// returns the step that remembers the record, or 0, and the index of the record in the list of that step.
+func (in *Instance) firstRepeatAfter(at, since int64) (seq uint64, index int) {
 	h := &in.History
 	for rank := in.Seq; rank > 0 && in.Seq-rank < MaxReplayed; rank-- {
 		seq = h.seqAtRank(rank)
@@ -384,7 +418,7 @@ func (in *Instance) firstRepeatAfter(at int64) (seq uint64, index int) {
 			continue
 		}
 		times := st.Extra.GetRepeatedAt()
-		if index, _ = slices.BinarySearch(times, at+1); index < len(times) {
+		if index, _ = slices.BinarySearch(times, since); index < len(times) {
 			return seq, index
 		}
 		if st.Kind != StepSetAside && !in.OrderUnknown { // the steps before this one had ended by its time

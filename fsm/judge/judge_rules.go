@@ -20,8 +20,10 @@ func (j *Judge) checkRules(version *SpecVersionState, key machine.Key, in *Insta
 		FaultExcuser{j, version, key, in}.excuseReopenedDeadlines(in.Latest(), req)
 	}
 	j.ruleStepBuffer = j.RuleStep(version, in, in.Latest(), req)
+	j.ruleStepBuffer.Undated = j.isUndatedRecord(req)
 	wasBroken := in.Rules.GetBroken()
 	res := version.checkLatest(in, &j.ruleStepBuffer)
+	res.Undated = j.ruleStepBuffer.Undated
 	if len(req.Extra.GetUndecided()) > 0 {
 		res = FaultExcuser{j, version, key, in}.withoutUndecided(res, wasBroken)
 	}
@@ -166,10 +168,11 @@ func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Insta
 	}
 }
 
-// excusesFinding makes a possible deviation of f, a finding of the result res, if a missing step, an unproved order or clock skew could
+// excusesFinding makes a possible deviation of f, a finding of the result res, if a missing step, an unproved order or time could
 // explain it. It reports whether it did so.
 func (x FaultExcuser) excusesFinding(f *typesv1.Finding, res *rules.Result) bool {
-	return x.ExcusesDeadline(f) || x.leavesDeadlineUndecided(f) || x.leavesRaceUndecided(f, res) || x.excusesDeadlineBySkew(f)
+	return x.ExcusesDeadline(f) || x.leavesDeadlineUndecided(f) || x.leavesRaceUndecided(f, res) || x.excusesDeadlineBySkew(f) ||
+		res.Undated && x.excusesDeadlineOfUndated(f)
 }
 
 // withdrawsDeadline reports whether one of the findings is the withdrawal of missed, the finding of a deadline or a timeout.

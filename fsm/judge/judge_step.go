@@ -66,6 +66,7 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 		FaultExcuser{j, version, rec.Key, in}.suspectEarlierSteps(seq)
 	}
 	FaultExcuser{j, version, rec.Key, in}.doubtGuessedBeginning(seq)
+	FaultExcuser{j, version, rec.Key, in}.doubtSupposedBeginning(seq)
 	if req.StepKind == StepResynced && !check.omitsResync() {
 		in.EditPossible().Resynced = true
 	}

@@ -2,11 +2,13 @@ package judge
 
 import (
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// This file is about the steps whose arrival stands in for their time: those that a program has sent without a time, and those that are
+// This file is about the steps whose arrival stands in for their time: those that were sent without a time, and those that are
 // dated in the future.
 
 // IsDatedByArrival reports whether a program has sent the step without a time, so that its arrival counts as the time at which it happened.
@@ -49,4 +51,29 @@ func (st *Step) mayPrecedeByReplacedTime(o *Step) bool {
 // replacesTime reports whether the judge ranks a step of the instance by its arrival although it has a time, and must list that.
 func (j *Judge) replacesTime(version *SpecVersionState, in *Instance, st *Step) bool {
 	return st.IsDatedAhead() && j.Entry.Level >= feature.FutureTimes && j.UsesOrderEvidence(version) && !in.Rules.GetEventClock()
+}
+
+// isUndatedRecord reports whether a step comes from a source's record without a time. The record may have waited in its source for any
+// time, so only the timers, which know how far that source was read, can prove that it is late.
+func (j *Judge) isUndatedRecord(req *StepRequest) bool {
+	undated := req.Sourced && req.EventTime == 0 && !req.StepKind.afterGap()
+	return undated && j.Entry.Level >= feature.UntimedRecords
+}
+
+// excusesDeadlineOfUndated excuses f, a finding about a record without a time, if it is a missed deadline or a timeout that the timers have
+// not reported. It reports whether it did so.
+func (x FaultExcuser) excusesDeadlineOfUndated(f *typesv1.Finding) bool {
+	reported := f.Kind == rules.Timeout && f.Seq == x.In.TimedOut
+	if f.Deadline == nil || f.Withdrawn || reported {
+		return false
+	}
+	x.dropDeadline(f)
+	x.addUndatedDeviation(possible.OfFinding(f))
+	return true
+}
+
+// addUndatedDeviation gives the instance the possible deviation d for a delay that only the arrival of a record shows.
+func (x FaultExcuser) addUndatedDeviation(d *possible.Deviation) {
+	x.addPossibleDeviation(d, possible.NoTime, false)
+	x.In.OrderUnknown = true
 }

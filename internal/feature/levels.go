@@ -331,6 +331,16 @@ const (
 	LoggedActions = 14
 	// BareBeginnings: a beginning that names neither an action nor a state is no step of a known instance. Of several, the earliest counts.
 	BareBeginnings = 14
+	// UntimedRecords: the arrival of a source's record without a time proves no missed deadline, and is no time for a rule.
+	UntimedRecords = 14
+	// ReturnedRows: a row that was deleted, and is inserted again in that state or the next, is adopted.
+	ReturnedRows = 14
+	// FirstStates: the first record of a whole history may name the state after the first step. That is a possible deviation.
+	FirstStates = 14
+	// ForgottenRepeats: a late record is dropped if it belongs among repeats of a state that the instance has forgotten.
+	ForgottenRepeats = 14
+	// TiedRepeats: a record that only repeated the state also becomes a step if a change of that state has the same time.
+	TiedRepeats = 14
 	// OnlyAhead: a forbidden step leads only to a state that lies ahead of its instance, and opens only the deadlines that an allowed step
 	// could still meet.
 	OnlyAhead = 14

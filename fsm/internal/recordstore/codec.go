@@ -129,7 +129,8 @@ const (
 // result is the head.
 func appendPacked(b []byte, r *judge.InstanceRecord, o *segmentDirectory) []byte {
 	in := r.Live
-	flags, first := byte(judge.FlagIf(len(r.Lost)+len(r.EarlierVersions)+len(r.PrunedIn)+len(*r.MissingSteps()) > 0, packedExtra)|
+	extras := len(r.Lost) + len(r.EarlierVersions) + len(r.PrunedIn) + len(r.DeletedIn) + len(*r.MissingSteps())
+	flags, first := byte(judge.FlagIf(extras > 0, packedExtra)|
 		judge.FlagIf(len(r.Window.Ahead()) > 0, packedAhead)), &requests.Request{}
 	if r.Window.Len() > 0 {
 		first = r.Window.At(0)
@@ -161,6 +162,7 @@ func appendPacked(b []byte, r *judge.InstanceRecord, o *segmentDirectory) []byte
 	}
 	if flags&packedExtra != 0 {
 		rest := &statev1.InstanceRecord{Lost: r.Lost, Earlier: r.EarlierVersions, State: r.PrunedIn, Order: order, Missing: *r.MissingSteps()}
+		rest.DeletedIn = r.DeletedIn
 		if in != nil {
 			rest.Rows = in.Rows.Record
 			rest.Involved = in.Deviations
@@ -493,7 +495,7 @@ func unpackTail(d *RecordDecoder, r *judge.InstanceRecord, flags byte) {
 	if flags&packedExtra != 0 {
 		rest := &statev1.InstanceRecord{}
 		_ = rest.UnmarshalVT([]byte(d.Data)) // never fails: appendPacked has encoded it
-		r.Lost, r.PrunedIn = rest.GetLost(), rest.GetState()
+		r.Lost, r.PrunedIn, r.DeletedIn = rest.GetLost(), rest.GetState(), rest.GetDeletedIn()
 		*r.MissingSteps() = rest.GetMissing()
 		if r.SetEarlierVersions(rest.GetEarlier()); r.Live != nil {
 			r.Live.Rows.Record, r.Live.StepReorderingState = rest.GetRows(), RestoreOrderState(rest.GetOrder())

@@ -22,7 +22,7 @@ func (m *Mapping) Unasked(step *spexv1.TransitionRequest) bool {
 	if step.Forget {
 		return !slices.ContainsFunc(m.Steps, func(s *Step) bool { return s.Spec == step.Spec && s.forgetIn != nil })
 	}
-	return step.Adopt && !m.asksToAdopt
+	return (step.Adopt || step.Begins) && !m.asksToAdopt // a beginning adopts a row that returns
 }
 
 // Untimed returns the specification of the first step that has no time although deadlines or timeouts need one, or "".

@@ -362,6 +362,7 @@ var guides = map[string]guide{
 	possible.Clocks:         {task: taskReport},
 	possible.SourceClock:    {task: taskReport},
 	possible.NoLogPlace:     {task: taskReport},
+	possible.NoTime:         {task: taskReport},
 	possible.SearchLimit:    {task: taskReport},
 	possible.EqualTimes:     {task: taskReport},
 	missingstep.ExportStart: {task: taskReport},

@@ -24,6 +24,7 @@ const (
 	SearchLimit  = "search_limit"
 	EqualTimes   = "equal_times"
 	NoLogPlace   = "no_log_place"
+	NoTime       = "no_time"
 )
 
 // keyedReasons lists, for an unknown order and for a missing step, the reasons that have a remedy of their own, and so a ledger key of
@@ -31,7 +32,7 @@ const (
 // goes to the end of its list, and a list has at most 15. The reasons of recorded missing steps, such as refused, share the cause 0, since
 // an instance may have several of them for one fault.
 var keyedReasons = map[ledger.Outcome][]string{
-	ledger.OrderUnknown: {CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock, SearchLimit, NoLogPlace, EqualTimes},
+	ledger.OrderUnknown: {CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock, SearchLimit, NoLogPlace, EqualTimes, NoTime},
 	ledger.LacksStep: {
 		missingstep.Adoption, missingstep.Gap, missingstep.Missed, missingstep.NoKey, missingstep.NoAction, missingstep.Repeated,
 		missingstep.Mock, missingstep.Migration, missingstep.Rollout, missingstep.Unseen, missingstep.LostCommit, missingstep.ExportStart,

@@ -48,6 +48,10 @@ var orderWords = map[string]struct{ why, remedy string }{
 		"The steps would be correct in another order, and they have the same time in their export.",
 		NumberRows,
 	},
+	NoTime: {
+		"The step may have been in time: its record has no time, and may have waited in its source.",
+		"Give each step of the mapping a time, and read the source again.",
+	},
 	SearchLimit: {
 		"The steps may be correct in another order, but there were too many orders to try.",
 		sendVersions + " For an export, give --sequence.",

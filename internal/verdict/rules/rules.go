@@ -222,6 +222,8 @@ type Step struct {
 	// source says by itself how far time has come, so on the cluster's clock its step makes no deadline expire. WentLive is set if this
 	// step moved the instance from an event clock onto the cluster's clock.
 	ByEvents, Sourced, WentLive bool
+	// Undated is set for a source's record without a time. It may have been read at any time after it happened.
+	Undated bool
 	// BackfillFollows is set if the step has Gap and the caller will call ApplyBackfill next. Only the totals of the actions that Gap
 	// accepts become unknown then.
 	BackfillFollows bool
@@ -258,10 +260,13 @@ type Step struct {
 // time returns the event time of the step, or else the time of its arrival.
 func (st *Step) time() int64 { return cmp.Or(st.EventTime, st.Arrived) }
 
-// timeValue returns the time of the step as an operand. It is unknown for a step of a backfill that has no event time.
+// timeValue returns the time of the step as an operand. It is unknown for a step of a backfill or a source that has no event time.
 func (st *Step) timeValue() value {
 	if st.ofBackfill && st.EventTime == 0 {
 		return value{unknown: &unknownReason{reason: noBackfillTime, field: st.Action}}
+	}
+	if st.Undated {
+		return value{unknown: &unknownReason{reason: missing, field: "event_time", seq: st.Seq}}
 	}
 	return value{n: numberOf(st.time())}
 }
@@ -314,6 +319,8 @@ type Result struct {
 	Suspicions []Suspicion
 	// Unordered lists the elements of Findings whose deadline a step may have met, had the steps come in another possible order.
 	Unordered []*typesv1.Finding
+	// Undated is that of the step. Only its arrival then says that it has missed a deadline.
+	Undated bool
 }
 
 // stepCheck is the working state of one call that applies rules to an instance, such as Set.Check. It changes the rule state in place, and
@@ -354,7 +361,7 @@ func (s *Set) newCheck(state *statev1.RuleState, st *Step) stepCheck {
 }
 
 func (c *stepCheck) result() Result {
-	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.flaggedInGap, c.signs, c.suspicions, c.unordered}
+	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.flaggedInGap, c.signs, c.suspicions, c.unordered, false}
 }
 
 // Concerns reports whether Check may do anything for a step with the given action that leads to the state to. If not, the caller can skip

@@ -12,7 +12,7 @@ type PossibleJSON struct {
 	Kind        string          `json:"kind"`           // `deviation`, `rule_broken`, `rule_overdue` or `timeout`; empty for those that had no room for a name
 	Transition  *TransitionJSON `json:"transition"`     // null for a rule; for a timeout, it has only `from`
 	Rule        string          `json:"rule"`           // empty unless it is about a rule
-	Reason      string          `json:"reason"`         // `close_steps`, `same_version`, `two_reporters`, `clocks`, `source_clock`, `no_log_place`, `search_limit`, or the reason of a missing step
+	Reason      string          `json:"reason"`         // `close_steps`, `same_version`, `two_reporters`, `clocks`, `source_clock`, `no_log_place`, `no_time`, `search_limit`, or the reason of a missing step
 	Explanation string          `json:"explanation"`    // the fault, in the sentence that a proved deviation has; empty if that is not known
 	Why         string          `json:"why"`            // why it is not proved, in a sentence
 	Remedy      string          `json:"remedy"`         // what would decide it

@@ -2287,7 +2287,9 @@ type InstanceRecord struct {
 	// From feature level 11 on.
 	Missing []*MissingStep `protobuf:"bytes,1001,rep,name=missing,proto3" json:"missing,omitempty"`
 	// As missingstep.RoundLog encodes it. From feature level 12 on.
-	Rounds        []byte `protobuf:"bytes,1002,opt,name=rounds,proto3" json:"rounds,omitempty"`
+	Rounds []byte `protobuf:"bytes,1002,opt,name=rounds,proto3" json:"rounds,omitempty"`
+	// For a tombstone: the state in which a source has deleted its instance. From feature level 14 on.
+	DeletedIn     string `protobuf:"bytes,1003,opt,name=deleted_in,json=deletedIn,proto3" json:"deleted_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2551,6 +2553,13 @@ func (x *InstanceRecord) GetRounds() []byte {
 		return x.Rounds
 	}
 	return nil
+}
+
+func (x *InstanceRecord) GetDeletedIn() string {
+	if x != nil {
+		return x.DeletedIn
+	}
+	return ""
 }
 
 // Involvements has the deviations of an instance.
@@ -4508,13 +4517,16 @@ type RareEvidence struct {
 	// For a beginning: the action of its record, which counts only if an earlier record makes that one a step. From feature level 13 on.
 	RecordAction string `protobuf:"bytes,22,opt,name=record_action,json=recordAction,proto3" json:"record_action,omitempty"`
 	// The times of the last records after the step that only repeated its state, in ascending order. From feature level 13 on.
+	// From level 14 on, a leading 0 stands for earlier ones that are forgotten.
 	RepeatedAt []int64 `protobuf:"varint,23,rep,packed,name=repeated_at,json=repeatedAt,proto3" json:"repeated_at,omitempty"`
 	// A hash of the step's topic, partition or file, if its mapping has several. From feature level 13 on.
 	Stream uint32 `protobuf:"fixed32,24,opt,name=stream,proto3" json:"stream,omitempty"`
 	// As in spex.types.v1.Reading. From feature level 14 on.
 	LogPlace *v1.LogPlace `protobuf:"bytes,28,opt,name=log_place,json=logPlace,proto3" json:"log_place,omitempty"`
 	// For an adoption: the ledger counts it as one that nobody has asked for. From feature level 14 on.
-	Unasked       bool `protobuf:"varint,25,opt,name=unasked,proto3" json:"unasked,omitempty"`
+	Unasked bool `protobuf:"varint,25,opt,name=unasked,proto3" json:"unasked,omitempty"`
+	// For a beginning: no record tells of it, and the first one names only the next state. From feature level 14 on.
+	Supposed      bool `protobuf:"varint,29,opt,name=supposed,proto3" json:"supposed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4727,6 +4739,13 @@ func (x *RareEvidence) GetLogPlace() *v1.LogPlace {
 func (x *RareEvidence) GetUnasked() bool {
 	if x != nil {
 		return x.Unasked
+	}
+	return false
+}
+
+func (x *RareEvidence) GetSupposed() bool {
+	if x != nil {
+		return x.Supposed
 	}
 	return false
 }
@@ -7106,7 +7125,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\twithdrawn\x18\b \x01(\x04R\twithdrawn\"3\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\x9a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xba\n" +
 	"\n" +
 	"\x0eInstanceRecord\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12 \n" +
@@ -7146,7 +7165,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x05order\x18\xbc\x05 \x01(\v2\x1a.spex.state.v1.OrderRecordR\x05order\x128\n" +
 	"\binvolved\x18\xe8\a \x01(\v2\x1b.spex.state.v1.InvolvementsR\binvolved\x125\n" +
 	"\amissing\x18\xe9\a \x03(\v2\x1a.spex.state.v1.MissingStepR\amissing\x12\x17\n" +
-	"\x06rounds\x18\xea\a \x01(\fR\x06rounds\">\n" +
+	"\x06rounds\x18\xea\a \x01(\fR\x06rounds\x12\x1e\n" +
+	"\n" +
+	"deleted_in\x18\xeb\a \x01(\tR\tdeletedIn\">\n" +
 	"\fInvolvements\x12.\n" +
 	"\x04list\x18\x01 \x03(\v2\x1a.spex.state.v1.InvolvementR\x04list\"v\n" +
 	"\vInvolvement\x12\x1c\n" +
@@ -7331,7 +7352,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bdatabase\x18\xbe\x05 \x01(\rR\bdatabase\x12\x15\n" +
 	"\x05shift\x18\xbf\x05 \x01(\x11R\x05shift\x120\n" +
 	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\x12\x15\n" +
-	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\x9f\a\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xbb\a\n" +
 	"\fRareEvidence\x12\x1f\n" +
 	"\vcommit_time\x18\x01 \x01(\x03R\n" +
 	"commitTime\x12\x14\n" +
@@ -7364,7 +7385,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"repeatedAt\x12\x16\n" +
 	"\x06stream\x18\x18 \x01(\aR\x06stream\x124\n" +
 	"\tlog_place\x18\x1c \x01(\v2\x17.spex.types.v1.LogPlaceR\blogPlace\x12\x18\n" +
-	"\aunasked\x18\x19 \x01(\bR\aunasked\"e\n" +
+	"\aunasked\x18\x19 \x01(\bR\aunasked\x12\x1a\n" +
+	"\bsupposed\x18\x1d \x01(\bR\bsupposed\"e\n" +
 	"\x0eUndecidedFault\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
