@@ -119,6 +119,7 @@ func TestChangesOfRowsAreCheckedOrListed(t *testing.T) {
 	emptied.write("c", nil, &saleRow{Status: "unpaid"}, 0)
 	emptied.write("t", nil, nil, 0)
 	moved, shipped := &saleTable{now: table.now}, &saleRow{Status: "shipped"}
+	moved.write("c", nil, &saleRow{ID: 1, Status: "unpaid"}, 1)
 	moved.write("r", nil, shipped, 0)
 	moved.write("d", shipped, nil, 0)
 	moved.write("c", nil, shipped, 0)
@@ -127,12 +128,12 @@ func TestChangesOfRowsAreCheckedOrListed(t *testing.T) {
 		table   *saleTable
 		want    map[string]int
 	}{
-		"defaults":         {"steps: [" + states + "}]", table, table.unchecked},
-		"said":             {"unknown: adopt\nsteps: [" + states + ", forget_in: [unpaid, paid, shipped, refunded]}, " + refunds + "]", table, nil},
-		"emptied":          {"steps: [" + states + "}]", emptied, map[string]int{"source_lost emptied": 1}},
-		"moved":            {"steps: [" + states + "}]", moved, map[string]int{"adoption": 2}},
-		"moved-on-purpose": {"unknown: adopt\nsteps: [" + states + "}]", moved, nil},
-		"kept":             {"on_delete: skip\nsteps: [" + states + "}]", emptied, nil},
+		"defaults": {"steps: [" + states + "}]", table, table.unchecked},
+		"said":     {"unknown: adopt\nsteps: [" + states + ", forget_in: [unpaid, paid, shipped, refunded]}, " + refunds + "]", table, nil},
+		"emptied":  {"steps: [" + states + "}]", emptied, map[string]int{"source_lost emptied": 1}},
+		"moved":    {"steps: [" + states + "}]", moved, map[string]int{"adoption": 1}},
+		"let-move": {"unknown: adopt\nsteps: [" + states + "}]", moved, nil},
+		"kept":     {"on_delete: skip\nsteps: [" + states + "}]", emptied, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
