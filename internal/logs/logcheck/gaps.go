@@ -34,39 +34,21 @@ func (r *Reading) mayHaveBegunEarlier(c eventlog.Case) bool {
 	return !namesInitial && !r.creates(first) && r.beginnings.Of(r.firstRecord(first)).Age != lookup.MustBeNew
 }
 
-// withGaps judges a case again with the gaps that it may have, and returns the best result. res is the one without gaps. The start of the
-// log counts only if the first row is at fault, or another one of its time.
+// withGaps judges a case again with the gaps that it may have, and returns the best result. res is the one without gaps.
 func (j *Judge) withGaps(c eventlog.Case, end time.Time, res Result) Result {
-	if deviations(res.Findings) == 0 || !j.reading.MayHaveGaps(c) {
-		return res
-	}
-	if j.reading.mayHaveBegunEarlier(c) && faultsOfFirstRows(c, res) > 0 {
-		other := j.check(j.spare, c, Gaps{Start: true}, end)
-		if faultsOfFirstRows(c, other) < faultsOfFirstRows(c, res) {
-			res = other
-		}
-	}
-	if c.Unreadable != nil {
-		other := j.check(j.spare, c, Gaps{Start: res.Gaps.Start, Unreadable: true}, end)
+	try := func(gaps Gaps) {
+		other := j.check(j.spare, c, gaps, end)
 		if deviations(other.Findings) < deviations(res.Findings) {
 			res = other
 		}
 	}
+	if deviations(res.Findings) > 0 && j.reading.mayHaveBegunEarlier(c) {
+		try(Gaps{Start: true})
+	}
+	if deviations(res.Findings) > 0 && c.Unreadable != nil {
+		try(Gaps{Start: res.Gaps.Start, Unreadable: true})
+	}
 	return res
-}
-
-// faultsOfFirstRows counts the forbidden steps and broken rules of the rows that may be the first of their case.
-func faultsOfFirstRows(c eventlog.Case, res Result) (n int) {
-	lines := map[int]bool{}
-	for _, e := range c.Events[:tieEnd(c.Events, 0)] {
-		lines[e.Line] = true
-	}
-	for _, f := range res.Findings {
-		if (f.Kind == Forbidden || f.Kind == Broken) && lines[f.Line] {
-			n++
-		}
-	}
-	return n
 }
 
 func deviations(findings []Finding) (n int) {
@@ -93,8 +75,8 @@ func RowsOf(p *Plan, gaps Gaps) Rows {
 	return Rows{p, gaps, p.ties()}
 }
 
-// HasTies reports whether the judge may give the steps another order, and so withdraw a verdict.
-func (r Rows) HasTies() bool { return r.ties != nil }
+// AreOpen reports whether the log leaves anything open, so that a later step may change the verdict of an earlier one.
+func (r Rows) AreOpen() bool { return r.ties != nil || r.gaps != Gaps{} }
 
 // At returns what is open about the i-th step, or nil. For the number of the steps, it returns what may be missing after the last one.
 func (r Rows) At(i int) *typesv1.ExportRow {

@@ -291,6 +291,13 @@ func (res *Result) add(p *Plan, s *fsm.Checked) {
 			res.addPossible(first, possibleAt(at, d))
 		}
 	}
+	// A deadline that a missing step may have ended in time leaves a finding in the history, but its rule counts as checked.
+	isUncounted := func(f Finding) bool {
+		return f.Kind == Unchecked && f.Rule != "" && !slices.Contains(s.UncheckedRules, f.Rule)
+	}
+	if res.Gaps != (Gaps{}) {
+		res.Findings = res.Findings[:first+len(slices.DeleteFunc(res.Findings[first:], isUncounted))]
+	}
 }
 
 // addPossible adds the finding for a possible deviation, in place of the one that only calls its step unchecked. The findings of that step

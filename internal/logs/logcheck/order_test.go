@@ -58,8 +58,8 @@ func TestWhatAnExportLeavesOpen(t *testing.T) {
 		{"different times", plain, actions + "a,pay,@1,5 a,deliver,@2, a,ship,@3,", Options{}, "forbidden:3 forbidden:4"},
 		{"a fault in every order", plain, actions + "a,pay,@1,5 a,ship,@2, a,ship,@2,1", Options{}, "forbidden:4"},
 		{"a fault after a tie", plain, actions + "a,pay,@1,5 a,deliver,@2, a,ship,@2, a,deliver,@3,", Options{}, "equal_times:3 forbidden:5"},
-		{"a rule", wallet, actions + "a,deposit,@1,1 a,withdraw,@2,5 a,deposit,@2,5", Options{}, "equal_times:3"},
-		{"a rule in every order", wallet, actions + "a,deposit,@1,1 a,withdraw,@2,9 a,deposit,@2,5", Options{}, "rule_broken:3"},
+		{"a rule", wallet, actions + "a,deposit,@1,1 a,withdraw,@2,5 a,deposit,@2,5", Options{Complete: true}, "equal_times:3"},
+		{"a rule in every order", wallet, actions + "a,deposit,@1,1 a,withdraw,@2,9 a,deposit,@2,5", Options{Complete: true}, "rule_broken:3"},
 		{"a deadline at the end", support, actions + "a,answer,@1, a,ask,@1,", Options{}, "equal_times:3"},
 		{"a deadline before a step", support, actions + "a,answer,@1, a,ask,@1, a,close,@9,", Options{}, "equal_times:3"},
 		{"a deadline in every order", support, actions + "a,answer,@1, a,ask,@1, a,ask,@5,", Options{}, "equal_times:3 rule_overdue:4"},
@@ -78,6 +78,10 @@ func TestWhatAnExportLeavesOpen(t *testing.T) {
 		{"a deadline after the first row", sale, actions + "a,ship,@1,", Options{}, "export_start:2 rule_overdue:2"},
 		{"an action that no past explains", plain, actions + "a,steal,@1, b,pay,@1,", Options{Mode: ActionsAlone}, "forbidden:2"},
 		{"a rule at the first row", wallet, actions + "a,withdraw,@1,5", Options{}, "export_start:2"},
+		{"a rule at a later row", wallet, actions + "a,deposit,@1,5 a,withdraw,@2,100", Options{}, "export_start:3"},
+		{"a step that no past of a wallet explains", wallet, actions + "a,deposit,@1,5 a,close,@2, a,deposit,@3,5", Options{}, "forbidden:4"},
+		{"a refund above the first row", sale, actions + "a,pay,@1,5 a,refund,@2,9", Options{}, "rule_broken:3"},
+		{"a deadline that no past meets", support, actions + "a,ask,@1,", Options{}, "rule_overdue:2"},
 
 		{"a cut line", plain, actions + "a,pay,@1,5 a,sh a,deliver,@3,", Options{}, "skipped:4"},
 		{"a line that is cut after its id", plain, actions + "a,pay,@1,5 a a,deliver,@3,", Options{}, "skipped:4"},
@@ -95,7 +99,7 @@ func TestWhatAnExportLeavesOpen(t *testing.T) {
 // The row that avoids the fault is further away than any search reaches.
 func TestALargeTieProvesNothing(t *testing.T) {
 	table := "case,action,time,amount a,deposit,@1,1 a,withdraw,@2,5 " + strings.Repeat("a,deposit,@2,0 ", 600) + "a,deposit,@2,5 a,steal,@2,"
-	if got := strings.Join(findingsOf(t, wallet, table, Options{}), " "); got != "search_limit:3 forbidden:605" {
+	if got := strings.Join(findingsOf(t, wallet, table, Options{Complete: true}), " "); got != "search_limit:3 forbidden:605" {
 		t.Errorf("got %q", got)
 	}
 }

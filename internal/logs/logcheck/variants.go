@@ -36,7 +36,7 @@ func (v *variants) find(p *Plan, rows Rows) (steps []fsm.Checked, known bool) {
 		for _, name := range [...]string{s.From, s.Action, s.To} {
 			key = append(append(key, 0xff), name...) // no name has this byte: names are UTF-8
 		}
-		if rows.HasTies() && rows.ties[i].size > 1 && rows.ties[i].start < i {
+		if rows.ties != nil && rows.ties[i].size > 1 && rows.ties[i].start < i {
 			key = append(key, 0xfe)
 		}
 	}

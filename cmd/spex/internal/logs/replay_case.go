@@ -190,24 +190,27 @@ func (c *caseRun) playSteps(ctx context.Context) error {
 			return err
 		}
 	}
-	if after == nil && !c.rows.HasTies() {
+	if !c.rows.AreOpen() {
 		return nil
 	}
 	if err := c.recount(ctx); err != nil || after == nil {
 		return err
 	}
-	return c.replayer.expire(ctx, c.ID, c.state, c.Seq(c.recorded), after)
+	if err := c.replayer.expire(ctx, c.ID, c.state, c.Seq(c.recorded), after); err != nil {
+		return err
+	}
+	return c.recount(ctx)
 }
 
-// recount counts the steps as the history has them, and reads the state of the instance. A search for another order may have changed both
-// since the responses.
+// recount counts the steps as the history has them, and reads the state of the instance. Ties and gaps may have changed both since the
+// responses.
 func (c *caseRun) recount(ctx context.Context) error {
 	in, history, err := c.stored(ctx)
 	if err != nil || len(history) == 0 {
 		return err
 	}
 	c.state = in.GetState()
-	if history.At(c.Seq(0)) == nil {
+	if history.At(c.Seq(0)) == nil || history.At(c.Seq(len(c.Steps)-1)) == nil {
 		return nil
 	}
 	c.tally = tally{initDeviations: c.tally.initDeviations, repeated: c.tally.repeated}

@@ -23,8 +23,8 @@ The specification decides whether the log has actions and states, actions alone,
 alone. Where that is not certain, the command stops before its first step, and names the
 option: --state, --actions-only or --states-only. An old state in a row must be the state
 of its case. A case whose first row has one began before the log, and is adopted in that
-state; --adopt does the same for logs without old states. Otherwise a fault of the first row
-is only a possible deviation if earlier steps would explain it, unless you give --complete.
+state; --adopt does the same for logs without old states. Otherwise a fault that earlier
+steps would explain is only a possible deviation, unless you give --complete.
 An event __initialisation__ says when its case began, and in which state; it is not counted.
 
 Rows with equal times prove no order, unless their old states or --sequence do. A fault that
@@ -59,7 +59,7 @@ func (f *stepFlags) register(cmd *cobra.Command) {
 	fs.BoolVar(&f.actions, "actions-only", false, "the log has no states: the specification says where each activity leads")
 	fs.BoolVar(&f.states, "states-only", false, "the log has no actions: the specification says which one leads from a state to the next")
 	fs.BoolVar(&f.adopt, "adopt", false, "cases may have begun before the log: adopt each that need not be new, as spex ingest does")
-	fs.BoolVar(&f.complete, "complete", false, "no case began before the log: a first row that cannot be a beginning is a deviation")
+	fs.BoolVar(&f.complete, "complete", false, "no case began before the log: earlier steps explain no fault")
 	cmd.MarkFlagsMutuallyExclusive("adopt", "complete")
 	cmd.MarkFlagsMutuallyExclusive("actions-only", "state")
 	cmd.MarkFlagsMutuallyExclusive("actions-only", "states-only")
