@@ -43,7 +43,8 @@ func (s *Shard) countEarlyPruning(rec *judge.InstanceRecord) {
 // it may stand for a step that keeps it, such as a second refund. The instance then lacks that step, and c is not checked if a rule names
 // the action.
 func (s *Shard) doubtRepeat(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step, arrived int64) {
-	if s.machine.Level < feature.ListedDrops {
+	onlyLetsTimePass := c.GetQuietUntil() != 0 && c.GetEventTime() == 0
+	if s.machine.Level < feature.ListedDrops || onlyLetsTimePass {
 		return
 	}
 	var ruled []string
