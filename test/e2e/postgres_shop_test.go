@@ -65,7 +65,8 @@ steps:
     id: '"order-" + string(e.after.id)'
     state: e.after.status
     begins: e.op == "c"
-    data: {amount: e.after.total}
+    # Until the parcels are mapped, a paid order's row with data could stand for a shipment.
+    data: {amount: 'e.after.status == "placed" ? e.after.total : null'}
     opening:
       place: {when: e.after.status != "cart", data: {amount: e.after.total}}
   - spec: payment
