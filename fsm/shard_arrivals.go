@@ -17,11 +17,12 @@ import (
 // A step stays without a time if its arrival does not tell when it happened: it comes from a source or an event log, its instance is on an event
 // clock, or it is the beginning for which other steps have waited.
 func (s *Shard) dateByArrival(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, req *judge.StepRequest) {
+	if req.EventTime != 0 || req.Sourced {
+		return
+	}
+	s.dateTypedStep(key, rec, c, req)
 	switch in := rec.Instance(); {
-	case req.EventTime != 0 || req.Sourced:
-	case s.machine.Level < feature.ArrivalTimes:
-		s.legacyDateTypedStep(key, rec, c, req)
-	case req.FromLog:
+	case req.EventTime != 0, req.FromLog, s.machine.Level < feature.ArrivalTimes:
 	case in == nil:
 		if !s.awaitsBeginning(key, rec) {
 			req.DatedAt = req.Arrived
@@ -109,9 +110,9 @@ func (s *Shard) awaitsBeginning(key machine.Key, rec *judge.InstanceRecord) bool
 	return rec != nil && len(rec.Lost)+len(rec.MissingBeforeInit) > 0
 }
 
-// legacyDateTypedStep is dateByArrival below feature.ArrivalTimes. It dates only a step that a person has typed (provenance.Typed), and
-// gives it an event time. It leaves out a step that was long held, or makes up for a missing step or the cause of a held one.
-func (s *Shard) legacyDateTypedStep(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, req *judge.StepRequest) {
+// dateTypedStep gives a step that a person has typed (provenance.Typed) its arrival as its event time, which the command promises. It leaves
+// out a step that was long held, or makes up for a missing step or the cause of a held one.
+func (s *Shard) dateTypedStep(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, req *judge.StepRequest) {
 	if !req.Stamp.IsTyped() || s.machine.Level < feature.TypedSteps {
 		return
 	}

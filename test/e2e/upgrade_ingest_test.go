@@ -29,6 +29,7 @@ rules:
 const tankMapping = `name: tanks
 source: {jsonl: {file: %q, follow: true, state_dir: %q}}
 on_bad_record: stop
+clock_skew: any
 steps:
   - {spec: tank, id: e.tank, action: e.action, begins: e.action == "install", data: {litres: e.litres}, time: e.at}
 `
