@@ -209,11 +209,11 @@ func (s *tableSource) noteOrder(ties tallied) {
 	}
 	switch {
 	case s.settling == "":
-		say("%s: which came first is not certain, and the order of the file counts; --sequence names a column that settles it", same)
+		say("%s: which came first is not certain; --sequence names a column that settles it", same)
 	case q.reversing.n > 0:
-		say("%s: which came first is not certain, and the order of the file counts", same)
+		say("%s: which came first is not certain", same)
 	default:
-		say("%s: the order of the file counts, and %q agrees with it; --sequence %q makes that certain", same, s.settling, s.settling)
+		say("%s: %q agrees with the order of the file; --sequence %q makes that certain", same, s.settling, s.settling)
 	}
 }
 

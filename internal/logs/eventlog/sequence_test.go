@@ -16,7 +16,7 @@ func TestEqualTimes(t *testing.T) {
 	log := func(column string, values ...any) string {
 		return fmt.Sprintf("order_id,event,time,"+column+"\n1,pay,2026-03-02 09:00,%v\n1,order,2026-03-02 09:00,%v\n1,ship,2026-03-02 10:00,%v\n", values...)
 	}
-	const asFile, right, open = "1: pay order ship\n", "1: order pay ship\n", "which came first is not certain, and the order of the file counts; --sequence names a column"
+	const asFile, right, open = "1: pay order ship\n", "1: order pay ship\n", "which came first is not certain; --sequence names a column"
 	const late = "id,order_id,event,time\n1,1,order,2026-03-02 09:01\n2,1,pay,2026-03-02 09:00\n3,1,ship,2026-03-02 10:00\n"
 	checkExports(t, []export{
 		{"no column settles it", log("note", "a", "b", "c"), Options{}, asFile, "1 step has the same time as the step before (first in line 3): " + open},
