@@ -632,7 +632,9 @@ func TestALateStepDoesNotRepeatWhatAMigrationFound(t *testing.T) {
 func TestARecordWithoutATimeAmongOldOnesIsCounted(t *testing.T) {
 	for _, limit := range limits {
 		w := newTills(t, byName+limit.text)
-		w.begin("a", "lock", "unlock")
+		w.begin("a")
+		w.stepAt("a", "lock", time.Unix(0, 0), true)
+		w.stepAt("a", "unlock", time.Unix(0, 0), true)
 		w.stepAt("a", "lock", w.Now.Add(-time.Hour), true)
 		w.want(limit.text, w.impossibleTimes(), "1")
 	}

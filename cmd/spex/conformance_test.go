@@ -107,8 +107,8 @@ func acceptanceSession(s session) {
 func learningSession(s session) {
 	s.apply("pupil", "model: learned")
 	s.write("log.csv", "case,activity,state\np1,reply,filed\n")
-	s.says("replay log.csv --spec pupil --state state", 1, "ok 0", "forbidden 1", "!timeout")
-	s.says("replay log.csv --spec pupil --state state -o json", 1, `"events": 1, "ok": 1`, `"forbidden": 1`)
+	s.says("replay log.csv --spec pupil --state state --complete", 1, "ok 0", "forbidden 1", "!timeout")
+	s.says("replay log.csv --spec pupil --state state --complete -o json", 1, `"events": 1, "ok": 1`, `"forbidden": 1`)
 	s.apply("muddled", "model: learned")
 	s.says("instance init muddled m1", 0)
 	s.says("instance transition m1 refuse granted", 0)
@@ -127,7 +127,7 @@ func logTimesSession(s session) {
 	s.says(replay+"timed", 1, "not everything was checked: 1 step without a time", "--timestamp has to name")
 	s.write("log.csv", "case,activity,time\nl4,grant,2015-03-01\nl4,ask,2016-03-01\n")
 	s.says(replay+"timed", 1, "timeouts 0", "forbidden 1") // the case waited in a terminal state
-	s.says("model deviation timed 'granted --[ask]-> asked'", 0, "since 2016-03-01", "l4 3 2016-03-01")
+	s.says("model deviation timed 'granted --[ask]-> granted'", 0, "since 2016-03-01", "l4 3 2016-03-01")
 	s.says("watch --spec timed --from oldest --kind deviation --limit 1", 0, "2016-03-01", "the cluster received it")
 }
 

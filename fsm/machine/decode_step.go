@@ -112,6 +112,10 @@ func (m *stepMessages) decodeStep(raw []byte, names *names) bool {
 			s.Stamp, ok = names.ofStamp(f.Bytes)
 		case 1100<<3 | wireNumber:
 			s.Version = new(f.Value)
+		case 1450<<3 | text:
+			ok = s.ExportRow == nil // package proto merges two
+			s.ExportRow = &typesv1.ExportRow{}
+			ok = ok && decodeSlowly(f.Bytes, s.ExportRow)
 		case 600<<3 | text:
 			s.Observation, ok = &m.observation, m.decodeObservation(f.Bytes, names)
 		default:

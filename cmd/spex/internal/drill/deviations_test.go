@@ -64,7 +64,9 @@ func TestDrillWatch(t *testing.T) {
 func TestADrillWatchesEveryKindOfDeviation(t *testing.T) {
 	for number := range typesv1.ReportKind_name {
 		kind := typesv1.ReportKind(number)
-		if k, counted := ledger.KeyOf(&statev1.ReportRecord{Kind: kind}); counted && k.Kind != ledger.Unchecked && !slices.Contains(drillKinds, kind) {
+		k, counted := ledger.KeyOf(&statev1.ReportRecord{Kind: kind})
+		accuses := counted && k.Kind != ledger.Unchecked && kind != typesv1.ReportKind_REPORT_KIND_LOST_STEP // a lost step is not checked
+		if accuses && !slices.Contains(drillKinds, kind) {
 			t.Errorf("drillKinds lacks %v", kind)
 		}
 	}
