@@ -49,3 +49,13 @@ func TestATimeInTheFutureProvesNoOrder(t *testing.T) {
 		{"less than a minute ahead", "rental", paid + "close t=10m50s", "", "-"},
 	})
 }
+
+func TestATimeInTheFutureMayMeetADeadline(t *testing.T) {
+	const overdue = "begin; pay t=5s v=2; lend t=8s v=3; wait; "
+	playRentals(t, feature.FutureTimes, []rentalCase{
+		{"the timers were first", "rental", overdue + "return t=9h", "(order) (time)", "back (time)"},
+		{"another step was first", "rental", overdue + "insure t=3h; return t=9h", "(order) (time)", "back (time)"},
+		{"versions prove the delay", "rental", overdue + "insure t=3h v=4; return t=9h v=5", "back (time)", "back (time)"},
+		{"versions prove no delay", "rental", overdue + "insure t=9s v=4; return t=9h v=5", "(order) (time)", "back (time)"},
+	})
+}

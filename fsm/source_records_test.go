@@ -122,3 +122,26 @@ func TestAGuessAboutARecordIsNoProof(t *testing.T) {
 		}
 	}
 }
+
+func TestATimeInTheFutureProvesNoMissedDeadline(t *testing.T) {
+	const begun = "+new@60 running@61 "
+	for _, c := range []struct{ name, script, before, want string }{
+		{"a deadline", begun + "failed@62 2h running@900", "fault", "clocks"},
+		{"a reported deadline", begun + "failed@62 2h tick running@900 tick", "fault", "clocks"},
+		{"a state's timeout", begun + "waiting@62 2h running@900", "fault", "clocks"},
+		{"a state's reported timeout", begun + "waiting@62 2h tick running@900", "fault", "clocks"},
+		{"the transition timeout", begun + "11h done@900", "fault", "clocks"},
+		{"the reported transition timeout", begun + "11h tick done@900 tick", "fault", "clocks"},
+		{"it arrives in time", begun + "failed@62 running@900", "", ""},
+		{"a true time", begun + "failed@62 2h tick running@180", "fault", "fault"},
+		{"another step than the awaited one", begun + "failed@62 2h tick done@900", "forbidden fault", "forbidden fault"},
+	} {
+		for level, want := range map[uint32]string{feature.FutureTimes - 1: c.before, feature.FutureTimes: c.want} {
+			r := newRental(t, "chore", level)
+			r.playRecords(c.script)
+			if got := r.recordVerdicts(); got != want {
+				t.Errorf("%s, level %d: %q, want %q", c.name, level, got, want)
+			}
+		}
+	}
+}

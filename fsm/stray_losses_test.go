@@ -76,6 +76,40 @@ func TestWhatALossWithoutAnInstanceExplains(t *testing.T) {
 	}
 }
 
+func TestALossMayBeTheFirstRecordOfAnInstance(t *testing.T) {
+	const whole = " mode=begins log=whole spec=rental"
+	recent, old := cutLine(1, time.Second, 10*time.Second), cutLine(1, -26*time.Hour, -25*time.Hour)
+	for _, tt := range []struct {
+		name, script string
+		loss         *statev1.StrayLoss
+		want         string
+	}{
+		{"the next line", "close t=10s at=log/2" + whole, recent, "(lacks) (excused)"},
+		{"a later line", "lend t=5m at=log/9" + whole + "; return t=6m at=log/10" + whole, recent, "(lacks) (excused)"},
+		{"a state", "->closed t=5m at=log/9" + whole, recent, "(lacks) (excused)"},
+		{"not a day later", "close t=5m at=log/9" + whole, old, "close"},
+		{"not two steps", "return t=5m at=log/9" + whole, recent, "return (lacks)"},
+		{"not a later fault", "pay t=5m at=log/9" + whole + "; return t=6m at=log/10" + whole, recent, "return (lacks)"},
+		{"not before a creation", "created t=5m at=log/9" + whole + "; close t=6m at=log/10" + whole, recent, "close"},
+	} {
+		for _, when := range []string{"before", "after"} {
+			t.Run(tt.name+", told "+when, func(t *testing.T) {
+				r := newRental(t, "rental", feature.StrayLosses)
+				if when == "before" {
+					r.lose(tt.loss)
+				}
+				r.play(tt.script)
+				if when == "after" {
+					r.lose(tt.loss)
+				}
+				if got := r.outcome(); got != tt.want {
+					t.Errorf("got %q, want %q", got, tt.want)
+				}
+			})
+		}
+	}
+}
+
 func TestALossWithoutAnInstanceNeedsItsLevel(t *testing.T) {
 	r := newRental(t, "rental", feature.StrayLosses-1)
 	r.play("begin; close t=20s")

@@ -305,17 +305,21 @@ func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Insta
 	if met {
 		return impossible
 	}
+	x := FaultExcuser{j, version, key, in}
+	if j.mayMeetTimeout(in, version.TimeSettings.Timeout, req) && j.DeadlineApplies(version, TimeoutDeadline, in.State) {
+		x.addSkewDeviation(version.possibleTimeout(&in.History, last, in.State))
+		return impossible
+	}
 	unreported := in.TimedOut != last || last <= in.Migrated && !in.History.At(last).TimedOut
 	// A restore from a backup may have lost a step that came in time, and a program does not send that step again. A source is read again,
 	// and so loses nothing.
 	nothingLost := req.Sourced || in.History.At(last).Time >= j.LastRestore.Ended
 	if !nothingLost && j.replaysExcusedTimeout(last) {
-		FaultExcuser{j, version, key, in}.excusesTimeout(last, due)
+		x.excusesTimeout(last, due)
 	}
 	if !unreported || !nothingLost || !j.DeadlineApplies(version, TimeoutDeadline, in.State) {
 		return impossible
 	}
-	x := FaultExcuser{j, version, key, in}
 	if j.isUndatedRecord(req) {
 		x.addUndatedDeviation(version.possibleTimeout(&in.History, last, in.State))
 	} else if !x.excusesTimeoutBySkew(req, due) {
@@ -365,7 +369,8 @@ func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, 
 	if !byEvents {
 		met = time.Unix(0, req.EventTime).Sub(time.Unix(0, cmp.Or(last.EventTime, last.Time))) <= within
 	}
-	if !met && !req.StepKind.afterGap() {
+	mayBeMet := !met && j.mayMeetTimeout(in, version.TimeSettings.Timeout, req)
+	if !met && !mayBeMet && !req.StepKind.afterGap() {
 		return
 	}
 	f := &typesv1.Finding{
@@ -373,6 +378,8 @@ func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, 
 		Within: durationpb.New(within), Deadline: timestamppb.New(time.Unix(0, due)),
 	}
 	switch {
+	case mayBeMet:
+		f.Reason = rules.ImpossibleTime
 	case gap != nil && gap.noProgress:
 		return
 	case gap != nil && (gap.leftBy == 0 || gap.leftBy > due):
@@ -393,11 +400,17 @@ func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, 
 // meetsTimeout reports whether a requested step happened at most within nanoseconds after the latest step of an instance. due is when that
 // time ends, and impossible is set if the event time of the request cannot be true.
 func (j *Judge) meetsTimeout(in *Instance, within int64, req *StepRequest) (met, impossible bool, due int64) {
-	last, next := in.History.At(in.Latest()), j.TimesOf(req)
-	opener := rules.Step{Now: last.Time, Arrived: last.Time, EventTime: last.timeoutStart(), Uncertainty: last.ClockUncertainty(), ByEvents: next.ByEvents}
-	d := opener.Deadline(within)
+	next, d := j.TimesOf(req), j.timeoutDeadline(in, within)
 	met, impossible = next.Meets(&d, false)
 	return met, impossible, d.Due
+}
+
+// timeoutDeadline returns the deadline that ends within nanoseconds after the latest step of an instance.
+func (j *Judge) timeoutDeadline(in *Instance, within int64) statev1.RuleDeadline {
+	last := in.History.At(in.Latest())
+	opener := rules.Step{Now: last.Time, Arrived: last.Time, EventTime: last.timeoutStart(), Uncertainty: last.ClockUncertainty()}
+	opener.ByEvents = j.Entry.Level >= feature.EventTime
+	return opener.Deadline(within)
 }
 
 // TimesOf returns the times of the step req in the form in which package rules compares them with deadlines. The result has nothing else.

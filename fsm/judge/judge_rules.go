@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -20,7 +21,7 @@ func (j *Judge) checkRules(version *SpecVersionState, key machine.Key, in *Insta
 		FaultExcuser{j, version, key, in}.excuseReopenedDeadlines(in.Latest(), req)
 	}
 	j.ruleStepBuffer = j.RuleStep(version, in, in.Latest(), req)
-	j.ruleStepBuffer.Undated = j.isUndatedRecord(req)
+	j.ruleStepBuffer.Undated, j.ruleStepBuffer.Earliest = j.isUndatedRecord(req), j.earliestIfDatedAhead(in, req)
 	wasBroken := in.Rules.GetBroken()
 	res := version.checkLatest(in, &j.ruleStepBuffer)
 	res.Undated = j.ruleStepBuffer.Undated
@@ -28,6 +29,9 @@ func (j *Judge) checkRules(version *SpecVersionState, key machine.Key, in *Insta
 		res = FaultExcuser{j, version, key, in}.withoutUndecided(res, wasBroken)
 	}
 	j.ApplyRuleResult(version, key, in, res)
+	for _, f := range res.MaybeMet {
+		FaultExcuser{j, version, key, in}.addSkewDeviation(possible.OfFinding(f))
+	}
 	if j.Entry.Level >= feature.Search && !j.onlyFaultsMatter() {
 		FaultExcuser{j, version, key, in}.flagRaces()
 	}

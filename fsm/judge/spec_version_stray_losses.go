@@ -3,6 +3,7 @@ package judge
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -11,6 +12,10 @@ import (
 
 // maxStraySteps is how many stray losses an instance takes one by one. More of them at once become one entry, for any number of steps.
 const maxStraySteps = missingstep.MaxSteps / 2
+
+// maxFirstPause is how long before the first known record of an instance a stray loss may be its true first record. Without a limit, one
+// cut line would excuse the first step of all later instances.
+const maxFirstPause = int64(24 * time.Hour)
 
 // Arrival describes the record of a source whose steps were just judged, and whose position its identifier does not have yet. It is empty
 // if there is no such record.
@@ -22,15 +27,15 @@ type Arrival struct {
 }
 
 // StraySteps returns the missing steps that some stray losses, whose instances are unknown, may be in the live instance of rec. It leaves
-// out those that the instance has already, and those that can explain none of its faults: the losses from before it began, and those after
-// its last step unless it is overdue.
+// out those that the instance has already, and those that can explain none of its faults: the losses from before its true beginning, and those
+// after its last step unless it is overdue.
 func (sv *SpecVersionState) StraySteps(rec *InstanceRecord, losses []*statev1.StrayLoss, arrival Arrival) (steps []*statev1.MissingStep) {
 	in := rec.Live
 	for _, loss := range losses {
 		place := strayPlace{loss, rec, arrival}
 		m := &statev1.MissingStep{Reason: loss.Reason, Request: loss.Id, From: loss.From, Until: loss.Until, Steps: loss.Steps}
 		isForeign := loss.Action != "" && !sv.Table().HasAction(loss.Action)
-		if isForeign || place.isBeforeBeginning() && !sv.mayHaveMissedBeginning(in, m) {
+		if isForeign || place.isBeforeBeginning() && !place.mayBeFirstRecord(sv) {
 			continue
 		}
 		if loss.Action != "" {
@@ -100,6 +105,17 @@ func (p strayPlace) isBeforeBeginning() bool {
 		return false
 	}
 	return p.timeOf(1) > p.loss.Until || p.timeOf(1) == p.loss.Until && p.loss.From < p.loss.Until
+}
+
+// mayBeFirstRecord reports whether the loss may be the true beginning of an instance that a later record of a whole history has begun.
+func (p strayPlace) mayBeFirstRecord(sv *SpecVersionState) bool {
+	in := p.rec.Live
+	if in.Adopted || !in.History.Has(1) {
+		return false
+	}
+	first := in.History.At(1)
+	isGuessed := first.HasFlag(GuessedBeginning) && !sv.looksLikeCreation(first)
+	return isGuessed && p.loss.From <= first.Happened() && first.Happened()-p.loss.Until <= maxFirstPause
 }
 
 // locate sets which steps of the instance come before m, the missing step for the loss.

@@ -53,6 +53,33 @@ func (j *Judge) replacesTime(version *SpecVersionState, in *Instance, st *Step) 
 	return st.IsDatedAhead() && j.Entry.Level >= feature.FutureTimes && j.UsesOrderEvidence(version) && !in.Rules.GetEventClock()
 }
 
+// earliestIfDatedAhead returns rules.Step.Earliest for the step req. Only the steps that it is proved to follow limit its true time.
+func (j *Judge) earliestIfDatedAhead(in *Instance, req *StepRequest) int64 {
+	if req.EventTime <= req.Arrived+rules.Skew || j.Entry.Level < feature.FutureTimes {
+		return 0
+	}
+	if in.Rules.GetEventClock() || req.StepKind.afterGap() {
+		return 0
+	}
+	st := Step{StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence}
+	next, earliest := st.TimelineStep(0, 0), int64(1)
+	for _, seq := range in.History.UpTo(in.Latest(), MaxReplayed) {
+		old := in.History.At(seq)
+		before := old.TimelineStep(seq, 0)
+		if !old.IsDatedAhead() && next.Follows(&before, false) {
+			earliest = max(earliest, before.NotAfter)
+		}
+	}
+	return earliest
+}
+
+// mayMeetTimeout reports whether the step req is dated in the future, and so may have come within the transition timeout.
+func (j *Judge) mayMeetTimeout(in *Instance, within int64, req *StepRequest) bool {
+	next, d := j.TimesOf(req), j.timeoutDeadline(in, within)
+	next.Earliest = j.earliestIfDatedAhead(in, req)
+	return next.MayMeet(&d)
+}
+
 // isUndatedRecord reports whether a step comes from a source's record without a time. The record may have waited in its source for any
 // time, so only the timers, which know how far that source was read, can prove that it is late.
 func (j *Judge) isUndatedRecord(req *StepRequest) bool {

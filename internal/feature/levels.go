@@ -323,7 +323,8 @@ const (
 	ListedDrops = 14
 	// ArrivalTimes: each step that a program sends without an event time is ranked by the time of its arrival, and by its row version.
 	ArrivalTimes = 14
-	// FutureTimes: a step that is dated in the future is listed, and may have happened before any step that arrived earlier.
+	// FutureTimes: a step that is dated in the future is listed, and may have happened before any step that arrived earlier, and in
+	// time for its deadline.
 	FutureTimes = 14
 	// Threads: close times prove an order only if the steps name one thread. Before, it was enough that nothing told their senders apart.
 	Threads = 14

@@ -92,7 +92,8 @@ func (s *strayLosses) skip(r *source.Record, readable []*spexv1.TransitionReques
 		return
 	}
 	name := cmp.Or(fingerprintOf(r), fingerprint(s.p.number).with(r.Place)) // the first is the same in each run
-	loss := &spexv1.MissingStep{Reason: missingstep.Skipped, Specs: s.p.Mapping.Specs(), Count: 1, RequestId: fmt.Sprint(name), Again: s.p.readings.again}
+	loss := &spexv1.MissingStep{Reason: missingstep.Skipped, Specs: s.p.Mapping.Specs(), RequestId: fmt.Sprint(name), Again: s.p.readings.again}
+	loss.Count = 1 + uint32(r.Hides)
 	if len(readable) == 1 {
 		loss.Specs, loss.Action = []string{readable[0].Spec}, readable[0].Action
 	}

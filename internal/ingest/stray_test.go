@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -80,5 +81,42 @@ func TestLossesThatWaitToBeToldAreBounded(t *testing.T) {
 	}
 	if got, want := cluster.list[maxUntold-1], fmt.Sprintf("skipped %d from 1 until 9", 2*maxUntold+2); got != want {
 		t.Errorf("the last is %q, want %q", got, want)
+	}
+}
+
+// recordList is a sink that only keeps its records.
+type recordList struct {
+	source.Sink
+	list []source.Record
+}
+
+func (l *recordList) Put(_ context.Context, r source.Record) error {
+	l.list = append(l.list, r)
+	return nil
+}
+
+func (*recordList) Mark(func())                 {}
+func (*recordList) Flush(context.Context) error { return nil }
+func (*recordList) Report(source.Status)        {}
+
+func TestARecordThatIsAppendedToACutLineIsLostToo(t *testing.T) {
+	const whole = `{"id":"a","n":12,"by":{"name":"b"},"items":[{"n":1},{"n":2}],"s":"paid"}`
+	t.Chdir(t.TempDir())
+	for end := len(`{"id":`); end < len(whole); end++ {
+		for line, steps := range map[string]int{whole[:end]: 1, whole[:end] + whole: 2} {
+			if err := os.WriteFile("a.log", []byte(whole+"\n"+line+"\n"+whole+"\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			s, cluster := readStrays(t, "a1")
+			var read recordList
+			if err := s.p.source.Read(t.Context(), &read); err != nil || len(read.list) != 3 {
+				t.Fatalf("%s: read %d records (%v)", line, len(read.list), err)
+			}
+			s.skip(&read.list[1], nil)
+			err := s.tellAll(t.Context())
+			if err != nil || len(cluster.list) != 1 || !strings.HasPrefix(cluster.list[0], fmt.Sprintf("skipped %d ", steps)) {
+				t.Errorf("%s: told %q, want %d steps (%v)", line, cluster.list, steps, err)
+			}
+		}
 	}
 }

@@ -37,7 +37,11 @@ func (p *positions) record(ctx context.Context, line jsonrecords.Record, bad *js
 		p.previous, p.unreadable = line.Text, 0
 	}
 	if bad != nil {
-		return source.Record{Err: bad.Err, Unreadable: p.identify(bad), Place: at}, true, nil
+		r = source.Record{Err: bad.Err, Hides: bad.Hides, Unreadable: p.identify(bad), Place: at}
+		if bad.Appended {
+			r.Hides = max(r.Hides, 1)
+		}
+		return r, true, nil
 	}
 	return r, r.JSON != "", nil
 }

@@ -117,6 +117,8 @@ type Record struct {
 	// Err, instead of JSON, says why the record cannot be read. The mapping decides
 	// whether it is skipped or stops the run.
 	Err error
+	// Hides, with Err, is how many further records may be lost with this one, since they share its line.
+	Hides int
 	// Marked is the instance that a source of steps has had marked for a record with Err, or "".
 	Marked string
 	// Unreadable, with Err, is a checksum of what the source has there, and of where that is. With 0, each reading counts the record.

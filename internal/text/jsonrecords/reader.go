@@ -7,6 +7,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -64,6 +65,8 @@ type Error struct {
 	Fatal bool
 	// Hides is how many objects, at least, follow a damaged one in its line. Where they begin is not certain, so they are lost too.
 	Hides int
+	// Appended is set if another record seems to be appended to a line that was cut off, as after a crash.
+	Appended bool
 	// Sum is a checksum of the record, as far as it was read. It is 0 if the error is not about one text.
 	Sum uint64
 }
@@ -163,6 +166,18 @@ func (r *Reader) Next() (Record, error) {
 	return rec, r.explain(rec, err)
 }
 
+// hasAppendedRecord reports whether a bad line looks like a cut object and another one, rather than one object with nested ones.
+func hasAppendedRecord(line string) bool {
+	line = strings.TrimSpace(line[max(0, strings.Index(line, `{"`)):])
+	err := json.NewDecoder(strings.NewReader(line)).Decode(new(json.RawMessage))
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok { // a cut string ends at the first quote of the next record
+		return strings.Contains(line[max(1, int(syntax.Offset)-len(`{"x`)):], `{"`)
+	}
+	// If the cut is just before a value, the next record passes for that value. Only its first key betrays it.
+	opening, rest, _ := strings.Cut(line, ":")
+	return err != nil && strings.HasSuffix(rest, "}") && strings.Contains(rest, opening+":")
+}
+
 // explain returns the error about the present record, with what the rest of its line shows.
 func (r *Reader) explain(rec Record, err error) *Error {
 	bad := &Error{Line: rec.Line, Err: err, Sum: xxhash.Sum64(r.record)}
@@ -170,6 +185,7 @@ func (r *Reader) explain(rec Record, err error) *Error {
 		return bad
 	}
 	text := string(r.record)
+	bad.Appended = hasAppendedRecord(text)
 	bad.Hides = strings.Count(text, `}{"`) + strings.Count(text, `} {"`)
 	if bad.Hides > 0 {
 		bad.Err = fmt.Errorf("%w; the objects that follow in its line cannot be read either: at least %d", err, bad.Hides)

@@ -118,9 +118,22 @@ func (c *stepCheck) deadlineIndex(rule int, key string) int {
 	return slices.IndexFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool { return int(d.Rule) == rule && d.Key == key })
 }
 
-// close ends the deadline of a rule and key at this step, if there is one. If the step is in time, the rule passes and an earlier finding
-// is withdrawn. Otherwise close adds the finding that the deadline was missed, unless it was reported before.
+// close is end for the step that the deadline awaits. If nothing tells whether that step was in time, the rule neither passes nor fails.
 func (c *stepCheck) close(rule int, key string) {
+	i := c.deadlineIndex(rule, key)
+	if i < 0 || !c.MayMeet(c.state.Deadlines[i]) || c.inTime(c.state.Deadlines[i]) {
+		c.end(rule, key)
+		return
+	}
+	d := c.state.Deadlines[i]
+	c.state.Deadlines = slices.Delete(c.state.Deadlines, i, i+1)
+	c.withdraw(d, ImpossibleTime, c.MayMeet)
+	c.maybeMet = append(c.maybeMet, c.set.lateFinding(d))
+}
+
+// end ends the deadline of a rule and key at this step, if there is one. If the step is in time, the rule passes and an earlier finding
+// is withdrawn. Otherwise end adds the finding that the deadline was missed, unless it was reported before.
+func (c *stepCheck) end(rule int, key string) {
 	i := c.deadlineIndex(rule, key)
 	if i < 0 {
 		return
@@ -167,7 +180,7 @@ func (c *stepCheck) open(rule int, key string, within value) *unknownReason {
 	if i := c.deadlineIndex(rule, key); i >= 0 && c.inTime(c.state.Deadlines[i]) {
 		return nil
 	}
-	c.close(rule, key)
+	c.end(rule, key)
 	keys, size := 0, len(key)
 	for _, d := range c.state.Deadlines {
 		if d.Rule != StateTimeout {

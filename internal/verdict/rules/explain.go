@@ -45,6 +45,8 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 	case f.Withdrawn && f.Kind == Overdue && f.Reason == unseen:
 		f.Explanation = fmt.Sprintf("The finding that %q is overdue by rule %s is withdrawn: steps were not reported, "+
 			"and the expected one may have come within %s of step %d %q.", id, name, within, f.Seq, f.Action)
+	case f.Withdrawn && f.Deadline != nil && f.Reason == ImpossibleTime:
+		f.Explanation = revisedSubject(f, id, name) + " is withdrawn: the awaited step is dated in the future, and may have happened in time."
 	case f.Reason == ImpossibleTime:
 		f.Explanation = fmt.Sprintf("The event time of step %d %q of %q is after its arrival, before its instance began, or before the step that opened its deadline. Check the clock and the time zone of its sender, and which field it sends.", f.Seq, f.Action, id)
 	case f.Withdrawn && f.Kind == Timeout:

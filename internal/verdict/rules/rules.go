@@ -224,6 +224,8 @@ type Step struct {
 	ByEvents, Sourced, WentLive bool
 	// Undated is set for a source's record without a time. It may have been read at any time after it happened.
 	Undated bool
+	// Earliest is 0 unless the step is dated in the future, and that time is doubted. It is then the earliest time that the step may have.
+	Earliest int64
 	// BackfillFollows is set if the step has Gap and the caller will call ApplyBackfill next. Only the totals of the actions that Gap
 	// accepts become unknown then.
 	BackfillFollows bool
@@ -319,6 +321,8 @@ type Result struct {
 	Suspicions []Suspicion
 	// Unordered lists the elements of Findings whose deadline a step may have met, had the steps come in another possible order.
 	Unordered []*typesv1.Finding
+	// MaybeMet has a finding for each deadline that the step has closed, and may have met (Step.MayMeet). These are not among Findings.
+	MaybeMet []*typesv1.Finding
 	// Undated is that of the step. Only its arrival then says that it has missed a deadline.
 	Undated bool
 }
@@ -333,6 +337,7 @@ type stepCheck struct {
 	findings     []*typesv1.Finding
 	flaggedInGap []*typesv1.Finding
 	unordered    []*typesv1.Finding
+	maybeMet     []*typesv1.Finding
 	passed       uint64
 	signs        AmountSigns
 	// wasUnchecked is the set of the rules that were unchecked before the call. suspicions lists the rules that are broken unless a missing
@@ -361,7 +366,7 @@ func (s *Set) newCheck(state *statev1.RuleState, st *Step) stepCheck {
 }
 
 func (c *stepCheck) result() Result {
-	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.flaggedInGap, c.signs, c.suspicions, c.unordered, false}
+	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.flaggedInGap, c.signs, c.suspicions, c.unordered, c.maybeMet, false}
 }
 
 // Concerns reports whether Check may do anything for a step with the given action that leads to the state to. If not, the caller can skip

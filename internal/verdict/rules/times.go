@@ -55,8 +55,7 @@ func (st *Step) Meets(d *statev1.RuleDeadline, eventClock bool) (met, impossible
 		return true, false
 	}
 	early := st.ByEvents && d.Happened != 0 && st.EventTime != 0 && st.EventTime < d.Happened-Skew
-	// The step that opened the deadline was dated ahead of its arrival, so Due counts from the arrival.
-	fast := d.Happened != 0 && d.EventDue-d.Due > Skew
+	fast := wasOpenedAhead(d)
 	switch {
 	case eventClock && (st.EventTime == 0 || early):
 		return !d.Overdue, early
@@ -72,3 +71,12 @@ func (st *Step) Meets(d *statev1.RuleDeadline, eventClock bool) (met, impossible
 	// An event time after the arrival comes from a fast clock. If both steps have such a time, it may be the same clock.
 	return st.EventTime <= d.EventDue || !fast && st.Arrived <= min(d.Due, d.EventDue), untimed || st.isDatedAhead()
 }
+
+// MayMeet reports whether the step is dated in the future, and so may have happened in time for d, whenever it has arrived. If the step
+// that opened d is dated so too, both may have one clock, and their times decide.
+func (st *Step) MayMeet(d *statev1.RuleDeadline) bool {
+	return st.Earliest != 0 && st.Earliest <= d.Due && !wasOpenedAhead(d)
+}
+
+// wasOpenedAhead reports whether the step that opened a deadline was dated ahead of its arrival, so that Due counts from the arrival.
+func wasOpenedAhead(d *statev1.RuleDeadline) bool { return d.Happened != 0 && d.EventDue-d.Due > Skew }
