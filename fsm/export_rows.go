@@ -55,13 +55,11 @@ func (p *stepPipeline) recordMissingBeforeRow(req *judge.StepRequest) {
 	}
 }
 
-// keepRepeatedRow adds a row to the history that only repeats the state to which a search has led. It is a step in the order of the file,
-// and its sender counts on its sequence number.
+// keepRepeatedRow adds a row to the history that only repeats the state of its instance. It may be a step in another order, and its
+// sender counts on its sequence number.
 func (p *stepPipeline) keepRepeatedRow(req *judge.StepRequest) (judged stepInsertionResult, withdrawn []uint64) {
-	draft := p.in.DraftWithout(nil)
-	draft.AddUnjudged(p.judge.RequestedStep(p.version, p.in, p.cmd, req), judge.HistoryLimit(p.version.Definition))
-	revision := p.judge.Revise(p.rec, p.version, draft, draft.Seq)
-	if revision == nil || revision.Refused != nil {
+	revision := p.judge.ReviseRepeatedRow(p.rec, p.version, p.cmd, req)
+	if revision == nil {
 		return noStep(judge.EffectUnchanged), nil
 	}
 	withdrawn = p.judge.CommitRevision(p.rec, revision)

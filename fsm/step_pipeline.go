@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+
 	"github.com/spexio/spex/fsm/internal/requests"
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
@@ -83,11 +85,12 @@ func (p *stepPipeline) take(req *judge.StepRequest) machine.Result {
 
 	// 3. Find where in the history the step belongs (step_pipeline_insertion.go). A later record that has only repeated a state may be a
 	// step after this one, so it is added first (step_pipeline_late.go).
-	if req.HasFlag(judge.Movable) && req.HasFlag(judge.FromSource) {
-		if p.judge.IsAmongForgottenRepeats(p.version, p.in, req.EventTime, p.cmd) {
+	if p.heedsRepeats(req) {
+		happened := cmp.Or(req.EventTime, req.DatedAt)
+		if p.judge.IsAmongForgottenRepeats(p.version, p.in, happened, p.cmd) {
 			return p.finish(p.dropLate(req), req)
 		}
-		p.restoreRepeats(req.EventTime, p.cmd)
+		p.restoreRepeats(req, happened, p.cmd)
 	}
 	at := p.findInsertionPoint(req)
 

@@ -36,8 +36,8 @@ type insertionPoint struct {
 	// precedesFault is set if the new step cannot get its rank (the kind unreachable) because it may have happened before a faulty step
 	// that no replay can move.
 	precedesFault bool
-	// fitsOnlyEarlier is set if the new step must be dropped, since a learned model would find a fault at the end of the history that
-	// another rank may avoid.
+	// fitsOnlyEarlier is set if the new step must be dropped, since it has a fault that a rank out of reach may avoid: any earlier one
+	// with a learned model, or one before an adoption.
 	fitsOnlyEarlier bool
 	// untimed says, for a step from a source, whether programs have sent steps without an event time between the time at which it happened
 	// and its arrival. Its order with these steps is unknown.
@@ -152,6 +152,8 @@ func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *judge.StepReq
 	switch {
 	case version.RuleSet.Follows() && !req.Sourced && in.UntimedAfter(when.Time):
 		at.kind, at.withinTolerance = unreachable, !in.UntimedAfter(when.Time+when.Tolerance)
+	case at.overtaken.LowestSeq != 1 && p.judge.MayPrecedeAdoption(p.rec, version, p.cmd, &next):
+		at.kind, at.fitsOnlyEarlier = unreachable, true
 	case at.overtaken.LowestSeq != 0:
 		return p.insertionOfLateStep(at, when)
 	case at.untimed.overtaken:

@@ -40,23 +40,30 @@ func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) st
 // noteRepeat remembers that a request has only repeated the state after the step seq. If steps are ranked against their times, that state
 // may be the wrong one to compare with, so the request joins the history at once.
 func (p *stepPipeline) noteRepeat(seq uint64, req *judge.StepRequest) {
-	if !p.judge.NoteRepeat(p.in, seq, req) {
+	if !p.heedsRepeats(req) || !p.judge.NoteRepeat(p.in, seq, req) {
 		return
 	}
 	p.shard.storeRecord(p.rec)
 	if p.in.OrderUnknown {
-		p.restoreRepeats(req.EventTime-1, nil)
+		p.restoreRepeats(req, cmp.Or(req.EventTime, req.DatedAt)-1, nil)
 	}
+}
+
+// heedsRepeats reports whether the request may be a repeat of a state that is remembered, or may make a step of one. It is so for a
+// source's record, and for a program's request that names only a state, unless a source reports on the instance too.
+func (p *stepPipeline) heedsRepeats(req *judge.StepRequest) bool {
+	onlyState := p.cmd.GetAction() == "" && p.rec.Positions == nil && p.entry.Level >= feature.TiedRepeats
+	return req.HasFlag(judge.Movable) && (req.HasFlag(judge.FromSource) || onlyState)
 }
 
 // restoreRepeats adds the records after the time at to the history that have only repeated a state, if the step c may change that state. c
 // may be nil.
-func (p *stepPipeline) restoreRepeats(at int64, c *statev1.Step) {
+func (p *stepPipeline) restoreRepeats(req *judge.StepRequest, at int64, c *statev1.Step) {
 	if p.entry.Level < feature.RepeatedStates || !p.judge.ReordersSteps(p.version, p.in) {
 		return
 	}
 	for {
-		revision := p.judge.ReviseRepeat(p.rec, p.version, at, c)
+		revision := p.judge.ReviseRepeat(p.rec, p.version, at, c, req.HasFlag(judge.FromSource))
 		if revision == nil {
 			return
 		}

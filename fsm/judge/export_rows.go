@@ -62,6 +62,15 @@ func (j *Judge) SearchTies(rec *InstanceRecord, version *SpecVersionState, why O
 	return j.SearchIfUnproved(rec, version, why)
 }
 
+// ReviseRepeatedRow returns a revision that adds the row c, which only repeats the state of its instance, to the history. It is nil if the
+// history cannot be judged again.
+func (j *Judge) ReviseRepeatedRow(rec *InstanceRecord, version *SpecVersionState, c *statev1.Step, req *StepRequest) *HistoryRevision {
+	j.saveIfDue(version, rec.Live)
+	draft := *rec.Live
+	draft.AddUnjudged(j.RequestedStep(version, rec.Live, c, req), HistoryLimit(version.Definition))
+	return j.reviseFrom(draft.Seq, rec, version, &draft)
+}
+
 // MissingBeforeRow returns the entries for the steps that an export lacks right before a row. at is the time of the row, and at most now.
 func (in *Instance) MissingBeforeRow(row *typesv1.ExportRow, at int64) (entries missingstep.Steps) {
 	if row.GetMayHaveBegunEarlier() {

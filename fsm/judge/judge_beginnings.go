@@ -2,6 +2,7 @@ package judge
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -306,4 +307,53 @@ func (x FaultExcuser) doubtSupposedBeginning(seq uint64) {
 		begun := possible.OfStep(model.Init(st.T.To), seq)
 		x.addPossibleDeviation(possible.FoundBy(begun, x.Version.Key.Version), missingstep.NoAction, false)
 	}
+}
+
+// MayPrecedeAdoption reports whether the new step c races with the record that has adopted its instance, and fits only before that record.
+// No replay can put it there, and at any other rank it would be a fault that only a guessed order shows.
+func (j *Judge) MayPrecedeAdoption(rec *InstanceRecord, version *SpecVersionState, c *statev1.Step, next *Step) bool {
+	in, h := rec.Live, &rec.Live.History
+	isJustAdopted := in.Adopted && in.Seq <= MaxCloseSteps && h.Has(1)
+	if !isJustAdopted || j.Entry.Level < feature.AdoptionRaces || !j.LooksUp(version) {
+		return false
+	}
+	if h.At(1).Kind != StepAdopted || !h.At(1).HasFlag(GuessedBeginning) {
+		return false
+	}
+	when, criteria := next.TimelineStep(in.Seq+1, 0), j.CloseStepCriteria(version, in)
+	for seq := uint64(1); seq <= in.Seq; seq++ {
+		st := h.At(seq)
+		old := st.TimelineStep(seq, 0)
+		mayBeLater := st.IsCloseTo(next, criteria) || seq > 1 && old.Time > when.Time
+		if !mayBeLater || when.Follows(&old, true) || j.allowsIn(rec.Key, version, st.T.To, c) {
+			return false
+		}
+	}
+	return version.leadsUpToAdoption(h, c)
+}
+
+// allowsIn reports whether the request c means no forbidden step for an instance in a state.
+func (j *Judge) allowsIn(key machine.Key, version *SpecVersionState, state string, c *statev1.Step) bool {
+	steps, err := j.PlanSteps(nil, key, version, state, c)
+	return err != nil || !slices.ContainsFunc(steps, func(st StepFromObservation) bool { return !version.allowsByName(st.T) })
+}
+
+// leadsUpToAdoption reports whether c can be one of the steps before the record that has adopted the instance with the history h. A second
+// step with the action of that record is none.
+func (sv *SpecVersionState) leadsUpToAdoption(h *StepHistory, c *statev1.Step) bool {
+	goals := []model.Transition{{From: h.At(1).T.To}}
+	if !h.At(1).HasFlag(NamedState) && h.Has(2) { // the record has also made a step
+		record := h.At(2).T
+		if record.Action == c.GetAction() {
+			return false
+		}
+		goals = sv.TransitionsFor(record.Action, record.To)
+	}
+	ways := []model.Transition{{To: c.GetToState()}}
+	if c.GetAction() != "" {
+		ways = sv.TransitionsFor(c.GetAction(), c.GetToState())
+	}
+	return slices.ContainsFunc(ways, func(way model.Transition) bool {
+		return slices.ContainsFunc(goals, func(goal model.Transition) bool { return sv.ActionsInGap(way.To, goal.From).Known })
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/timeline"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -329,20 +330,23 @@ func (j *Judge) timeWasSetBack(in *Instance, seq uint64) bool {
 const maxRepeats, forgottenRepeats = 8, 0
 
 // NoteRepeat makes the step seq remember that the request req, which came after it, has only repeated its state. It reports whether it has
-// changed the instance. It does nothing unless the request is from a source that is ordered by its times alone.
+// changed the instance. It does nothing unless times alone order the request. The thread that took the step is believed to repeat it.
 func (j *Judge) NoteRepeat(in *Instance, seq uint64, req *StepRequest) bool {
-	byTime := req.HasFlag(Movable) && req.HasFlag(FromSource) && req.Source == 0 && req.Database == 0
+	byTime := req.HasFlag(Movable) && req.Source == 0 && req.Database == 0
 	if !byTime || j.Entry.Level < feature.RepeatedStates || !in.History.Has(seq) {
 		return false
 	}
 	st := *in.History.At(seq)
-	times := st.Extra.GetRepeatedAt()
-	i, known := slices.BinarySearch(times, req.EventTime)
-	known = known || i == 1 && times[0] == forgottenRepeats
-	if known || req.EventTime < j.earliestRepeatAfter(st.Happened()) || req.EventTime > req.Arrived {
+	if !req.HasFlag(FromSource) && st.Stamp.SameThread(req.Stamp) {
 		return false
 	}
-	times = slices.Insert(slices.Clone(times), i, req.EventTime)
+	times, at := st.Extra.GetRepeatedAt(), cmp.Or(req.EventTime, req.DatedAt)
+	i, known := slices.BinarySearch(times, at)
+	known = known || i == 1 && times[0] == forgottenRepeats
+	if known || at < j.earliestRepeatAfter(st.Happened()) || at > max(req.Arrived, req.DatedAt) {
+		return false
+	}
+	times = slices.Insert(slices.Clone(times), i, at)
 	kept := times[max(0, len(times)-maxRepeats):]
 	if len(times) > maxRepeats && j.Entry.Level >= feature.ForgottenRepeats {
 		kept = append([]int64{forgottenRepeats}, kept...)
@@ -352,10 +356,10 @@ func (j *Judge) NoteRepeat(in *Instance, seq uint64, req *StepRequest) bool {
 	return true
 }
 
-// ReviseRepeat returns a revision that adds a record to the history which had only repeated a state, and happened after the time at. c is
-// the new step of that time, or nil. The result is nil if there is no such record, c cannot change that state, or the history cannot be
-// judged again.
-func (j *Judge) ReviseRepeat(rec *InstanceRecord, version *SpecVersionState, at int64, c *statev1.Step) *HistoryRevision {
+// ReviseRepeat returns a revision that adds a record to the history which had only repeated a state, and may have happened after the time
+// at. c is the new step of that time, or nil. sourced tells whether the records are from a source. The result is nil if there is no such
+// record, c cannot change that state, or the history cannot be judged again.
+func (j *Judge) ReviseRepeat(rec *InstanceRecord, version *SpecVersionState, at int64, c *statev1.Step, sourced bool) *HistoryRevision {
 	in := rec.Live
 	seq, i := j.interruptedRepeat(version, in, at, c)
 	if seq == 0 {
@@ -365,7 +369,8 @@ func (j *Judge) ReviseRepeat(rec *InstanceRecord, version *SpecVersionState, at 
 	draft, before := *in, *in.History.At(seq)
 	times := before.Extra.GetRepeatedAt()
 	repeat := Step{T: &model.Transition{To: before.T.To}, Kind: StepInferred, Time: j.Entry.Now}
-	repeat.EventTime, repeat.Flags = times[i], Movable|FromSource|NamedState
+	repeat.EventTime, repeat.Flags = times[i], Movable|NamedState
+	repeat.SetFlag(FromSource, sourced)
 	if i+1 < len(times) {
 		repeat.EditExtra().RepeatedAt = times[i+1:]
 	}
@@ -397,7 +402,11 @@ func (j *Judge) earliestRepeatAfter(at int64) int64 {
 // interruptedRepeat is firstRepeatAfter for a new step c of the time at. It finds nothing if c cannot change the repeated state. c may be
 // nil.
 func (j *Judge) interruptedRepeat(version *SpecVersionState, in *Instance, at int64, c *statev1.Step) (seq uint64, index int) {
-	seq, index = in.firstRepeatAfter(at, j.earliestRepeatAfter(at))
+	since := at
+	if c != nil && j.Entry.Level >= feature.TiedRepeats {
+		since = timeline.CloseSince(at)
+	}
+	seq, index = in.firstRepeatAfter(at, j.earliestRepeatAfter(since))
 	if seq == 0 || c.GetToState() == in.History.At(seq).T.To || version.Table().OnlyStays(c.GetAction()) {
 		return 0, 0
 	}

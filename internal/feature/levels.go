@@ -340,8 +340,11 @@ const (
 	FirstStates = 14
 	// ForgottenRepeats: a late record is dropped if it belongs among repeats of a state that the instance has forgotten.
 	ForgottenRepeats = 14
-	// TiedRepeats: a record that only repeated the state also becomes a step if a change of that state has the same time.
+	// TiedRepeats: a record that only repeated the state also becomes a step if a change of that state has a close time. So does a
+	// program's request that names only the state.
 	TiedRepeats = 14
+	// AdoptionRaces: a step is dropped and listed if it races with the record that has adopted its instance, and fits only before it.
+	AdoptionRaces = 14
 	// OnlyAhead: a forbidden step leads only to a state that lies ahead of its instance, and opens only the deadlines that an allowed step
 	// could still meet.
 	OnlyAhead = 14

@@ -41,7 +41,8 @@ type Start struct {
 }
 
 // Step is a request for a step. Its fields may be empty as in a spexv1.TransitionRequest. An event that repeats the state of its case
-// has no step. One whose old state is not that of its case has two: the first has From, and is the move that the log lacks.
+// has no step, unless another order may need it. One whose old state is not that of its case has two: the first has From, and is the move
+// that the log lacks.
 type Step struct {
 	From, Action, To string
 	// Event is the position of its event in the case.
@@ -141,7 +142,7 @@ func (r *Reading) creates(e *eventlog.Event) bool {
 
 // steps returns the steps of events, for an instance in a state. created is as in Start.
 func (r *Reading) steps(events []eventlog.Event, state string, created bool) []Step {
-	steps := make([]Step, 0, len(events))
+	steps, mayMove := make([]Step, 0, len(events)), r.repeatsThatMayMove(events, state)
 	for i := range events {
 		e := &events[i]
 		atStart := i == 0 && state == r.initial
@@ -157,12 +158,38 @@ func (r *Reading) steps(events []eventlog.Event, state string, created bool) []S
 			steps = append(steps, Step{Action: e.Activity, Event: i})
 		case r.mode != StatesAlone:
 			steps = append(steps, Step{Action: e.Activity, To: e.State, Event: i})
-		case e.State != state:
+		case e.State != state, mayMove != nil && mayMove[i]:
 			steps = append(steps, Step{To: e.State, Event: i})
 		}
 		state = e.State
 	}
 	return steps
+}
+
+// repeatsThatMayMove tells for each event of a log of states alone whether it is tied with another state, and so may be a step although it
+// repeats the state. It returns nil if the order of the file fits an instance in the given state, so that no other order is needed.
+func (r *Reading) repeatsThatMayMove(events []eventlog.Event, state string) []bool {
+	if r.mode != StatesAlone || r.old || r.fitsInOrder(state, events) {
+		return nil
+	}
+	mayMove := make([]bool, 0, len(events))
+	for len(mayMove) < len(events) {
+		tied := events[len(mayMove):tieEnd(events, len(mayMove))]
+		differ := slices.ContainsFunc(tied, func(e eventlog.Event) bool { return e.State != tied[0].State })
+		for range tied {
+			mayMove = append(mayMove, differ && len(mayMove) > 0)
+		}
+	}
+	return mayMove
+}
+
+// fitsInOrder reports whether events fit one after the other, for an instance in a state.
+func (r *Reading) fitsInOrder(state string, events []eventlog.Event) bool {
+	fits := true
+	for i := 0; fits && i < len(events); i++ {
+		state, fits = r.follow(state, &events[i])
+	}
+	return fits
 }
 
 // follow returns the state after an event, and whether the event fits the state before it. The answer only guides a search, whose

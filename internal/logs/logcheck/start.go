@@ -35,8 +35,47 @@ func (r *Reading) start(c eventlog.Case) Start {
 			s.By = &Step{Action: first.Action, To: first.To}
 		}
 	}
+	beforeTie := r.stateBeforeTie(s.State, c.Events[:tieEnd(c.Events, 0)])
+	if beforeTie != "" {
+		s.State, s.By = beforeTie, nil
+	}
 	s.Adopted = s.State != ""
 	return s
+}
+
+// stateBeforeTie returns the state in which to adopt a case whose first events are tied, if they do not fit the state that the first of
+// them suggests. It is one from which they fit in some order, which the shard then finds. It returns "" if none is needed or known.
+func (r *Reading) stateBeforeTie(suggested string, tied []eventlog.Event) string {
+	const maxEvents = 6
+	isOpen := suggested != "" && len(tied) > 1 && !r.old // no search moves an event to its old state
+	if !isOpen || r.fitsInOrder(suggested, tied) {
+		return ""
+	}
+	tied = tied[:min(len(tied), maxEvents)]
+	for i := range tied {
+		b := r.beginnings.Of(r.firstRecord(&tied[i]))
+		states := []string{b.State}
+		for _, way := range b.Transitions {
+			states = append(states, way.From)
+		}
+		for _, state := range states {
+			if state != "" && r.fitsInSomeOrder(state, tied) {
+				return state
+			}
+		}
+	}
+	return ""
+}
+
+// fitsInSomeOrder reports whether a few events can all happen, for an instance in a state.
+func (r *Reading) fitsInSomeOrder(state string, events []eventlog.Event) bool {
+	for i := range events {
+		next, fits := r.follow(state, &events[i])
+		if fits && r.fitsInSomeOrder(next, slices.Concat(events[:i], events[i+1:])) {
+			return true
+		}
+	}
+	return len(events) == 0
 }
 
 // beginsInLog reports whether the log itself says that a case begins with its first event.

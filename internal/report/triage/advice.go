@@ -295,7 +295,8 @@ var guides = map[string]guide{
 		title: "steps arrived too late to be checked", clause: "{amount} came too late",
 		advice: "Send steps sooner, and give each an event time.",
 		more: "Spex cannot put a late step in its place with a learned model, nor before an adoption: " +
-			"give 'spex instance adopt' an earlier --event-time.",
+			"give 'spex instance adopt' an earlier --event-time. If a step only raced with the one that adopted its instance, " +
+			"compare the instance with your own records, and mark the entry fixed.",
 	},
 	OutOfOrder: {
 		task: taskReport, group: groupSource, marks: eventMarks, unit: "step",

@@ -14,6 +14,9 @@ func Close(a, b int64) bool {
 	return b-closeness <= a || a%second == 0 && b-second < a
 }
 
+// CloseSince returns a time before which none is close to the time at.
+func CloseSince(at int64) int64 { return min(at-closeness, at-at%int64(time.Second)) }
+
 // Tied reports whether two event times prove no order even if they are exact. A time in whole seconds or milliseconds stands for all of
 // that unit.
 func Tied(a, b int64) bool {
