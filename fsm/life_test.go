@@ -342,7 +342,8 @@ func countsAsRequest(cmd *statev1.Command, refusal *refusal.Error) bool {
 func (l *life) enterReport(r *statev1.ReportRecord) {
 	key, counts := ledger.KeyOf(r)
 	countsElsewhere := r.GetOrigin().GetDeviates() || r.GetAlsoDeviation()
-	isFinding := counts && key.Kind != ledger.Unchecked && !countsElsewhere
+	isUnchecked := key.Kind == ledger.Unchecked || key.Kind == ledger.Lost && l.level() >= feature.LostIsUnchecked
+	isFinding := counts && !isUnchecked && !countsElsewhere
 	if !isFinding || key.Namespace != audited.namespace || l.books.findings == nil {
 		return
 	}
