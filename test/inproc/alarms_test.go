@@ -136,7 +136,7 @@ func TestAFailedMessageAboutRefusalsDelaysNoDeviation(t *testing.T) {
 		}
 		d.hook.answer(0)
 		mustInit(d, d.cl, "parcel", "bug")
-		step(d, d.cl, "bug", "send", "")
+		step(d, d.cl, "bug", "send", "", asSecondStep)
 		time.Sleep(time.Second)
 		if got := d.messages(); !slices.Contains(got, "deviation bug 1") {
 			d.Errorf("the messages are %q", got)

@@ -94,7 +94,7 @@ func testDeviationReachesTheReceiver(t *testing.T) {
 	for shard := range uint32(4) {
 		id := inShard(t, 4, shard+1, "w", 0)
 		mustInit(t, cl, "walk", id)
-		step(t, cl, id, "hop", "right")
+		step(t, cl, id, "hop", "right", asSecondStep)
 	}
 	Eventually(t, "a message", func() bool { return len(hook.received()) > 0 })
 	time.Sleep(30 * time.Second)

@@ -153,6 +153,7 @@ func (tr *trial) walk(o *oracleRun) {
 
 func (tr *trial) deliver(o *oracleRun, s sentStep) {
 	want := o.receive(s)
+	o.hasHeld = o.hasHeld || len(o.held) > 0
 	tr.occurred[want]++
 	if got := tr.send(o.id, s); got != want {
 		tr.failf("%s: %+v is %s, want %s\n%s", o.id, s, got, want, o)
@@ -253,9 +254,13 @@ func (tr *trial) compareUntilExcused(o *oracleRun, steps []*client.Step) {
 
 func (tr *trial) compareStep(o *oracleRun, got *client.Step, want ruling) {
 	var problem string
+	// A held step has the steps before it judged again, by the acceptances of that time.
+	mayBeAcceptedSince := o.hasHeld && want.conformance == "forbidden" && slices.Contains(tr.accepted, want.move)
 	switch origin := got.GetOrigin(); {
 	case stepMove(got) != want.move:
 		problem = "another transition"
+	case mayBeAcceptedSince && got.GetConformance() == "ok":
+		return
 	case !slices.Contains(strings.Split(want.conformance, " or "), got.GetConformance()):
 		problem = got.GetConformance() + " instead of " + want.conformance
 	case int(origin.GetSeq()) != want.origin || origin.GetDeviates() != want.consequence,

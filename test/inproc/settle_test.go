@@ -172,6 +172,9 @@ func TestATrueBugSettlesAmongWithdrawnFindings(t *testing.T) {
 	})
 }
 
+// asSecondStep fixes the place of a step, so that no late step can withdraw its finding, and that settles at once.
+var asSecondStep = client.WithExpectedSeq(2)
+
 func TestFindingsWaitForBacklogsAndSources(t *testing.T) {
 	long.InGate(t)
 	// The storm has more reports than the shard keeps.
@@ -196,15 +199,15 @@ func TestFindingsWaitForBacklogsAndSources(t *testing.T) {
 			d.Fatal(err)
 		}
 		d.did("heavy", time.Now().Add(-6*time.Second), "begin", "pack", "send", "bill")
-		mustInit(d.T, d.cl, "parcel", "untimed")
-		step(d.T, d.cl, "untimed", "send", "")
+		mustInit(d.T, d.cl, "parcel", "final")
+		step(d.T, d.cl, "final", "send", "", asSecondStep)
 		time.Sleep(time.Second)
-		d.wantMessages("deviation untimed 1")
+		d.wantMessages("deviation final 1")
 		time.Sleep(settle.Longest - 5*time.Second)
-		d.wantMessages("deviation untimed 1")
+		d.wantMessages("deviation final 1")
 		d.wantAlerts(1)
 		time.Sleep(8 * time.Second)
-		d.wantMessages("deviation untimed 1", "rule_broken heavy 1")
+		d.wantMessages("deviation final 1", "rule_broken heavy 1")
 		d.wantAlerts(2)
 	})
 }
@@ -248,8 +251,8 @@ func TestFindingsWaitThroughAnOutage(t *testing.T) {
 	inDepot(t, 1, 0, func(d depot) {
 		pack := d.sendsUnpacked("queued")
 		d.did("heavy", time.Now().Add(-6*time.Second), "begin", "pack", "send", "bill")
-		mustInit(d.T, d.cl, "parcel", "untimed")
-		step(d.T, d.cl, "untimed", "weigh", "")
+		mustInit(d.T, d.cl, "parcel", "final")
+		step(d.T, d.cl, "final", "weigh", "", asSecondStep)
 		time.Sleep(2 * time.Second)
 		d.cluster.Kill(0)
 		time.Sleep(20 * time.Second)
@@ -259,7 +262,7 @@ func TestFindingsWaitThroughAnOutage(t *testing.T) {
 		d.wantAlerts(1)
 		pack()
 		time.Sleep(70 * time.Second)
-		d.wantMessages("deviation untimed 1", "rule_broken heavy 1")
+		d.wantMessages("deviation final 1", "rule_broken heavy 1")
 	})
 }
 

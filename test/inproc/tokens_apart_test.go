@@ -88,7 +88,8 @@ func TestAHeldStepFailsOnlyTheGateOfItsSender(t *testing.T) {
 		}
 		for _, cl := range []*client.Client{admin, carts} {
 			got := list(cl, "cart")
-			if len(got.GetList()) != 1 || got.GetList()[0].GetLossReason() != typesv1.LossReason_LOSS_REASON_PERMISSION_DENIED || got.GetSummary().GetFailing() != 1 {
+			isListed := strings.Contains(fmt.Sprint(got.GetBlindSpots()), "permission_denied")
+			if len(got.GetList()) > 0 || !isListed || got.GetSummary().GetGate() == "" {
 				t.Errorf("the deviations of cart: %v", got)
 			}
 		}
