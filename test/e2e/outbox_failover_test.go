@@ -262,6 +262,9 @@ func (c lossComparison) check(in *spexv1.Instance) {
 		}
 		delete(c.unseen, mark)
 	}
+	if losers[c.shop.departments[0].title] {
+		c.countBeginningsAgain(in.GetId())
+	}
 	if accused := in.GetConformance() == client.ConformanceForbidden; accused != slices.Contains(c.paidTwice, in.GetId()) {
 		faults = append(faults, "it is "+in.GetConformance())
 	}
@@ -279,6 +282,22 @@ func (c lossComparison) check(in *spexv1.Instance) {
 		fate = "lost only unread rows"
 	}
 	c.counts[fmt.Sprintf("orders %s, and are %s", fate, listingOf(in))]++
+}
+
+// countBeginningsAgain accounts for the rows that repeat the lost beginning of an order. They must be no steps of its history.
+func (c lossComparison) countBeginningsAgain(id string) {
+	orders := c.shop.departments[0]
+	for key, order := range orders.committed.Range {
+		mark := key.(string)
+		if fmt.Sprint(order) != id || !c.kept[mark] {
+			continue
+		}
+		if !c.unseen[mark] {
+			c.Errorf("order %s: the second beginning %s is a step", id, mark)
+		}
+		delete(c.unseen, mark)
+		c.counts[stepsRetaken+orders.title]++
+	}
 }
 
 func listsAsLost(in *spexv1.Instance, source string, seq uint64) bool {
