@@ -95,11 +95,15 @@ func (p *stepPipeline) timeOfFirstAttempt(missing *judge.ArrivedMissingStep) int
 }
 
 // isOtherCall reports whether a new step without an event time, which like describes, is not the missing step m although it has the same
-// action. A caller may repeat a refused call under a new request id, but a client never sends a step that it has dropped.
+// action. A caller may repeat a refused call under a new request id. But a client never sends a step that it has dropped, nor one that Spex
+// has answered as too late.
 func (p *stepPipeline) isOtherCall(m, like *statev1.MissingStep) bool {
+	if p.cmd.GetEventTime() != 0 || p.entry.Level < feature.ArrivalTimes {
+		return false
+	}
 	hasOtherID := m.Request != 0 && like.Request != 0 && m.Request != like.Request
-	isDropped := m.Reason == missingstep.Dropped && p.entry.Level >= feature.ArrivalTimes
-	return isDropped && hasOtherID && p.cmd.GetEventTime() == 0
+	isGivenUp := m.Reason == missingstep.Dropped || m.Reason == missingstep.TooLate
+	return isGivenUp && hasOtherID
 }
 
 // awaitsBeginning reports whether an identifier without an instance has had steps, which are held, lost or missing. rec may be nil.
