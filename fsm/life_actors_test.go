@@ -437,6 +437,24 @@ func (l *life) sendRows() {
 	}
 }
 
+// cutLine tells all shards of a missing step of the last minutes whose instance is unknown.
+func (l *life) cutLine() {
+	if l.level() < feature.StrayLosses {
+		return
+	}
+	w := l.someWorkflow()
+	loss := &statev1.StrayLoss{
+		Id: l.dice.Uint64(), Reason: missingstep.Skipped, From: l.now.Add(-5 * time.Minute).UnixNano(), Until: l.now.UnixNano(), Steps: 1,
+	}
+	losses := &statev1.StrayLosses{Namespace: l.someKey(w).Namespace, Spec: w.name, List: []*statev1.StrayLoss{loss}}
+	for _, g := range l.shards {
+		l.toShard(g, &statev1.Command{Kind: &statev1.Command_RecordStrayLosses{RecordStrayLosses: losses}})
+		if cmds := g.memory.ExcusesFor(losses); len(cmds) > 0 {
+			l.toShard(g, cmds...)
+		}
+	}
+}
+
 func (l *life) retry() {
 	if sent := l.senders.sent; len(sent) > 0 {
 		l.send(pick(l, sent[max(len(sent)-pick(l, 5, 50, 500), 0):]...))

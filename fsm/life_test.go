@@ -117,6 +117,7 @@ var activities = []activity{
 	{"records", 70, (*life).sendRecords},
 	{"jumble", 40, (*life).jumble},
 	{"outboxes", 30, (*life).sendRows},
+	{"cut line", 4, (*life).cutLine},
 	{"retry", 15, (*life).retry},
 	{"burst", 2, (*life).burst},
 	{"source", 12, (*life).reportSource},

@@ -99,18 +99,18 @@ func TestPossibleDeviations(t *testing.T) {
 	race("p-3", "<img>")
 	const bill = `//tbody[contains(@class, "doubts")]//a[@class="main"][contains(., "possible deviation")][contains(., "bill")]`
 	do("the overview", chromedp.Navigate(n.console), saying("h1", "2 possible deviations"), lines(2), saying("td", "<img>"),
-		saying("td", `Action "bill" from state "closed"`), saying("td", "Synchronise the clocks"), chromedp.WaitVisible(".doubts .chart rect"))
+		saying("td", `Action "bill" from state "closed"`), saying("td", "Send the version"), chromedp.WaitVisible(".doubts .chart rect"))
 	inDoubt("overview")
 	do("the specification", chromedp.Navigate(n.console+"#/specifications/plan"), saying("h3", "Change what you report"), chromedp.WaitVisible(bill))
 	inDoubt("specification")
-	do("its page", chromedp.Click(bill), saying("h1", "possible deviation: closed"), saying("td", "p-1"), saying("p", "Synchronise the clocks"),
-		saying(`p[@class="explanation"]`, `Action "bill" from state "closed"`), saying("p", "See clocks in docs/verdicts.md#not-checked"),
+	do("its page", chromedp.Click(bill), saying("h1", "possible deviation: closed"), saying("td", "p-1"), saying("p", "Send the version"),
+		saying(`p[@class="explanation"]`, `Action "bill" from state "closed"`), saying("p", "See close_steps in docs/verdicts.md#not-checked"),
 		chromedp.WaitVisible(".times rect"))
 	const atFault = `section[@class="example"][contains(., "%s")]//li[contains(@class, "here")][contains(., "bill")]`
 	do("an example marks the step", saying(fmt.Sprintf(atFault, "p-2"), "step in doubt"))
 	do("an older example", chromedp.Click(`//a[.="Older ›"]`), saying(fmt.Sprintf(atFault, "p-1"), "step in doubt"))
 	inDoubt("entry")
-	do("its history", chromedp.Click(".newest a.main"), chromedp.WaitVisible(`//ol/li[contains(@class, "possible")][contains(., "bill")][contains(., "Synchronise the clocks")]`))
+	do("its history", chromedp.Click(".newest a.main"), chromedp.WaitVisible(`//ol/li[contains(@class, "possible")][contains(., "bill")][contains(., "Send the version")]`))
 	inDoubt("instance")
 	do("known", chromedp.Click("ol.run .why.possible a"), chromedp.SendKeys("[name=owner]", "desk"), chromedp.SendKeys("[name=note]", "a handover"),
 		chromedp.Click(`//button[.="Mark as known"]`), chromedp.WaitVisible("[data-state=known]"))

@@ -20,7 +20,7 @@ func TestTransactions(t *testing.T) {
 		{"1", "row", "total", "50"}, {"1", "add_payment", "amount", "40"}, {"1", "commit", "", ""},
 		{"2", "remove_payment", "amount", "40"}, {"2", "add_payment", "amount", "60"}, {"2", "paid", "", ""}, {"2", "commit", "", ""},
 	} {
-		step := map[string]any{"action": s.action, "transaction": map[string]string{"id": s.transaction}}
+		step := map[string]any{"action": s.action, "process": "billing#1", "transaction": map[string]string{"id": s.transaction}}
 		if s.field != "" {
 			step["data"] = map[string]string{s.field: s.value}
 		}

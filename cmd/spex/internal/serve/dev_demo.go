@@ -174,7 +174,13 @@ func demoSteps(ctx context.Context, c *client.Client, steps []*spexv1.Transition
 	return deviating, nil
 }
 
+// demoThread names the one thread in which each replica of the demo takes the steps of an order.
+const demoThread = "shop#1"
+
 func demoOrder(ctx context.Context, a *cli.App, c *client.Client, steps []*spexv1.TransitionRequest) error {
+	for _, step := range steps {
+		step.Process = demoThread
+	}
 	for len(steps) > 0 {
 		// Each step has its own time. Only the steps of a race go together, since a slow machine could part them by over a second.
 		together := 1
