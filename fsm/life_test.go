@@ -117,9 +117,8 @@ var activities = []activity{
 	{"records", 70, (*life).sendRecords},
 	{"jumble", 40, (*life).jumble},
 	{"outboxes", 30, (*life).sendRows},
-	{"cut line", 4, (*life).cutLine},
 	{"retry", 15, (*life).retry},
-	{"burst", 2, (*life).burst},
+	{"burst", 2, func(l *life) { l.burst(); l.cutLine() }},
 	{"source", 12, (*life).reportSource},
 
 	{"deploy", 16, (*life).deploy},

@@ -108,7 +108,7 @@ func minedWith(t tester, text string, allRules bool) *Draft {
 	}
 	def, _ := compile.Specification(s.Proto())
 	log := open(t, text)
-	reading, err := logcheck.NewReading(def, log, logcheck.Options{})
+	reading, err := logcheck.NewReading(def, log, logcheck.Options{Complete: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -228,7 +228,7 @@ func TestScreenPassesTheInstancesOfAWideLog(t *testing.T) {
 		t.Fatalf("%d rules, %v", len(d.Rules), err)
 	}
 	log := open(t, text)
-	reading, err := logcheck.NewReading(def, log, logcheck.Options{})
+	reading, err := logcheck.NewReading(def, log, logcheck.Options{Complete: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ func deviationsOf(t *testing.T, d *Draft, text string) (n int) {
 		t.Fatal(err)
 	}
 	log := open(t, text)
-	reading, err := logcheck.NewReading(def, log, logcheck.Options{})
+	reading, err := logcheck.NewReading(def, log, logcheck.Options{Complete: true})
 	if err != nil {
 		t.Fatal(err)
 	}
