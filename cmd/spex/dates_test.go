@@ -14,7 +14,7 @@ func TestCommandsDateAMissedDeadlineByItself(t *testing.T) {
 	s.says("spec apply tab.yaml", 0)
 	for _, year := range []int{2016, 2017, 2014, 2015} {
 		s.write("log.csv", fmt.Sprintf("case,activity,time\ny%[1]d,book,%[1]d-03-01\ny%[1]d,settle,%[1]d-03-09\n", year))
-		s.says("replay log.csv --spec tab --actions-only", 1)
+		s.says("replay log.csv --spec tab --actions-only --complete", 1)
 	}
 	for _, key := range []ledger.Key{
 		{Spec: "tab", Kind: ledger.Timeout, Transition: model.Transition{From: "open"}},

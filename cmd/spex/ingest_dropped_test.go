@@ -119,8 +119,8 @@ func TestChangesOfRowsAreCheckedOrListed(t *testing.T) {
 	emptied.write("c", nil, &saleRow{Status: "unpaid"}, 0)
 	emptied.write("t", nil, nil, 0)
 	moved, shipped := &saleTable{now: table.now}, &saleRow{Status: "shipped"}
-	moved.write("c", nil, &saleRow{ID: 1, Status: "unpaid"}, 1)
 	moved.write("r", nil, shipped, 0)
+	moved.write("c", nil, &saleRow{ID: 1, Status: "unpaid"}, 1)
 	moved.write("d", shipped, nil, 0)
 	moved.write("c", nil, shipped, 0)
 	for name, c := range map[string]struct {

@@ -244,7 +244,7 @@ func TestReplayPendingVerdicts(t *testing.T) {
 	if err := os.WriteFile(log, []byte("case;activity;at\nw0;a1;2026-01-01T00:00:00Z\nw1;a1;2026-01-01T00:00:00Z\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r = parseReplay(t, sh.mustRun(t, cli.ExitNo, replayArgs(log)...))
+	r = parseReplay(t, sh.mustRun(t, cli.ExitNo, append(replayArgs(log), "--complete")...))
 	if r.Pending != 0 || r.Conformance.Forbidden != 2 || !strings.Contains(sh.stderr.String(), "1 deviation open or back") {
 		t.Errorf("summary %+v\n%s", r, sh.stderr.String())
 	}

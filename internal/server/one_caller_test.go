@@ -19,6 +19,7 @@ import (
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/node/memwatch"
+	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/allocated"
@@ -215,10 +216,12 @@ func TestListsAndScrapesDoNotGrowWithAFloodOfDeviations(t *testing.T) {
 		t.Errorf("the oldest deviation: %v", one)
 	}
 
-	for _, want := range []string{
-		`spex_deviations_failing{namespace="default",specification="loop"} 1024`,
-		`spex_blind_spots{kind="truncated",namespace="default",specification=""} 1`,
-	} {
+	const failing = `spex_deviations_failing{namespace="default",specification="loop"} 1024`
+	time.Sleep(settle.Quiet) // metrics count only the findings that have settled
+	for tries := 0; tries < 100 && !strings.Contains(n.scrape(), failing); tries++ {
+		time.Sleep(200 * time.Millisecond)
+	}
+	for _, want := range []string{failing, `spex_blind_spots{kind="truncated",namespace="default",specification=""} 1`} {
 		if !strings.Contains(n.scrape(), want) {
 			t.Errorf("the metrics lack %s", want)
 		}

@@ -22,7 +22,7 @@ func TestEqualTimes(t *testing.T) {
 		{"no column settles it", log("note", "a", "b", "c"), Options{}, asFile, "1 step has the same time as the step before (first in line 3): " + open},
 		{"a version", log("version", 2, 1, 3), Options{}, asFile, `"version" puts 1 step into another order than the file (first in line 3): --sequence "version"`},
 		{"an identifier", log("history_id", 17, 16, 40), Options{}, asFile, `--sequence "history_id"`},
-		{"one that agrees", log("id", 1, 2, 3), Options{}, asFile, `"id" agrees with it`},
+		{"one that agrees", log("id", 1, 2, 3), Options{}, asFile, `"id" agrees with the order of the file`},
 		{"one that stays the same", log("version", 4, 4, 4), Options{}, asFile, open},
 		{"one that is no number", log("id", 2, 1, "x"), Options{}, asFile, open},
 		{"one against the times", late, Options{}, asFile, `"id" puts 1 step into another order than the times (first in line 2)`},

@@ -37,6 +37,12 @@ func TestEveryFieldOfAnObservationReachesTheShard(t *testing.T) {
 			continue // see TestVersionAndProcessReachTheShard
 		}
 		filled.Field(r, fields.Get(i), "text")
+		if r.ExportRow != nil { // it is a field of the step itself
+			if StepCommand(r, nil).GetStep().GetExportRow() == nil {
+				t.Error("export_row is lost")
+			}
+			continue
+		}
 		if err := CheckStep(r); err != nil || StepCommand(r, nil).GetStep().GetObservation() == nil {
 			t.Errorf("%s is lost: %v", fields.Get(i).Name(), err)
 		}

@@ -54,7 +54,7 @@ var orderWords = map[string]struct{ why, remedy string }{
 	},
 	SearchLimit: {
 		"The steps may be correct in another order, but there were too many orders to try.",
-		sendVersions + " For an export, give --sequence.",
+		"Send the version of the database row with each step, or give --sequence for an export.",
 	},
 }
 
