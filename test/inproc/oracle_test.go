@@ -261,8 +261,6 @@ type oracleRun struct {
 	lost  []string
 	// lacks is set once a step was refused or lost, and undecided once a forbidden or new step has followed, which that step might explain.
 	lacks, undecided bool
-	// hasHeld is set once a step had to wait for its cause.
-	hasHeld bool
 }
 
 // decides reports whether the oracle knows the results of some further requests. Missing steps have an oracle in package fsm.

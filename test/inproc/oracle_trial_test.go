@@ -41,6 +41,8 @@ func (tr *trial) apply(r *rulebook) {
 	}
 	s := r.specification(tr.spec, typesv1.FirstModel_FIRST_MODEL_SPECIFICATION)
 	s.HistoryLimit = uint32(1000 + slices.Index(tr.versions, r)) // no two versions are the same by chance
+	// The oracle judges each step once. A replay would judge it again, by the acceptances and the seal of that later time.
+	s.ArrivalOrder = true
 	_, err := tr.m.ApplyWith(tr.Context(), s, forNew)
 	tr.must(err)
 }
@@ -153,7 +155,6 @@ func (tr *trial) walk(o *oracleRun) {
 
 func (tr *trial) deliver(o *oracleRun, s sentStep) {
 	want := o.receive(s)
-	o.hasHeld = o.hasHeld || len(o.held) > 0
 	tr.occurred[want]++
 	if got := tr.send(o.id, s); got != want {
 		tr.failf("%s: %+v is %s, want %s\n%s", o.id, s, got, want, o)
@@ -254,13 +255,9 @@ func (tr *trial) compareUntilExcused(o *oracleRun, steps []*client.Step) {
 
 func (tr *trial) compareStep(o *oracleRun, got *client.Step, want ruling) {
 	var problem string
-	// A held step has the steps before it judged again, by the acceptances of that time.
-	mayBeAcceptedSince := o.hasHeld && want.conformance == "forbidden" && slices.Contains(tr.accepted, want.move)
 	switch origin := got.GetOrigin(); {
 	case stepMove(got) != want.move:
 		problem = "another transition"
-	case mayBeAcceptedSince && got.GetConformance() == "ok":
-		return
 	case !slices.Contains(strings.Split(want.conformance, " or "), got.GetConformance()):
 		problem = got.GetConformance() + " instead of " + want.conformance
 	case int(origin.GetSeq()) != want.origin || origin.GetDeviates() != want.consequence,
