@@ -222,9 +222,9 @@ func unpackEvidence(d *RecordDecoder, st, before *judge.Step) {
 
 func packTransition(b []byte, t, before *model.Transition, plain judge.OrderEvidenceFlags) []byte {
 	if before != nil && before.To == t.From {
-		b = append(b, byte(plain)<<1|transitionContinues)
+		b = append(b, byte(plain)<<1+transitionContinues)
 	} else {
-		b = packText(append(b, byte(plain)<<1|transitionSpelled), t.From)
+		b = packText(append(b, byte(plain)<<1+transitionSpelled), t.From)
 	}
 	return packText(packText(b, t.Action), t.To)
 }
