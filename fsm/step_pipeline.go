@@ -36,11 +36,11 @@ type stepPipeline struct {
 	version *judge.SpecVersionState
 	// cmd is the command of the step. It is nil for a step whose rank need not be looked for, such as a beginning or an implied step.
 	cmd *statev1.Step
-	// observation is that of the request, also of a beginning. It is nil for a plain step.
+	// observation has what the request says besides its step, such as its position in a source. It is nil for a plain step.
 	observation *statev1.Observation
 	// omits says which parts of the pipeline are skipped because the log entry has an earlier feature level.
 	omits legacySkippedFeatures
-	// seqBefore and deviationsBefore are those of the instance before the request.
+	// seqBefore and deviationsBefore are the last sequence number and the deviations of the instance before the request.
 	seqBefore        uint64
 	deviationsBefore *statev1.Involvements
 }

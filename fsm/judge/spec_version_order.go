@@ -165,7 +165,11 @@ func (sv *SpecVersionState) SameEventStepOf(in *Instance, next *Step, level uint
 		if st.HasFlag(ReportedTwice) || st.isImplied() || st.HasFlag(FromSource) == next.HasFlag(FromSource) || apart < 0 || apart > nearest {
 			continue
 		}
-		if next.HasFlag(FromSource) && sv.SameEvent(next, st, level) || st.HasFlag(FromSource) && sv.SameEvent(st, next, level) {
+		record, reported := st, next
+		if next.HasFlag(FromSource) {
+			record, reported = next, st
+		}
+		if sv.SameEvent(record, reported, level) {
 			sameEvent, nearest = seq, apart
 		}
 	}

@@ -24,7 +24,7 @@ type specAmendment struct {
 	// draft is that of this watch alone. It is empty if the watch gave none.
 	draft *mine.Draft
 	seen  *discover.Discovery
-	// openings and stays are those of the draft.
+	// openings has the changes of state that the draft allows unseen, and stays its actions that keep the state.
 	openings []guess.Opening
 	stays    []guess.Stay
 	// proposed grows with the amendment. isUnknown is set if the file was edited, and nothing says what was proposed for it. Then

@@ -11,7 +11,7 @@ type Stay struct {
 	Of *Node
 	// IsMove is set for a change of a status outside the state.
 	IsMove bool
-	// Why is that of an Opening, or empty.
+	// Why says why the action is allowed although the watch has not seen it. It is empty for one that was seen.
 	Why string
 }
 

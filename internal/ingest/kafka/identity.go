@@ -35,7 +35,8 @@ func (c *change) id(tr *trail) string {
 		}
 	}
 	// The changes in a transaction of MongoDB share their time, and nothing tells equal ones apart.
-	if c.ofMongoDB() && !c.flat && c.has("ord") && !c.has("txnNumber") {
+	hasOwnPlace := c.has("ord") && !c.has("txnNumber")
+	if c.ofMongoDB() && !c.flat && hasOwnPlace {
 		return of("db", "collection", "ts_ms", "ord")
 	}
 	return ""

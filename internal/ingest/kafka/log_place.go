@@ -17,7 +17,8 @@ import (
 func (c *change) commit() (database uint32, place *typesv1.LogPlace) {
 	switch ofPostgres := c.origin.Get("connector").Str == "postgresql" || c.has("lsn"); {
 	case ofPostgres && c.origin.Get("ts_us").Int() > 0:
-		if database = c.database(true); database != 0 {
+		database = c.database(true)
+		if database != 0 {
 			return database, nil
 		}
 	case ofPostgres:

@@ -111,7 +111,9 @@ func (r *Reading) Cases() iter.Seq2[eventlog.Case, error] {
 				if max(len(first), len(sample)) >= sampleEvents && !flush() {
 					return
 				}
-			} else if len(first) > 0 && !flush() || !pass(c, err) || err != nil {
+			} else if len(first) > 0 && !flush() {
+				return
+			} else if !pass(c, err) || err != nil {
 				return
 			}
 		}

@@ -323,7 +323,7 @@ type Result struct {
 	Unordered []*typesv1.Finding
 	// MaybeMet has a finding for each deadline that the step has closed, and may have met (Step.MayMeet). These are not among Findings.
 	MaybeMet []*typesv1.Finding
-	// Undated is that of the step. Only its arrival then says that it has missed a deadline.
+	// Undated is set if the step is a record without a time. Only its arrival then says that it has missed a deadline.
 	Undated bool
 }
 
