@@ -56,6 +56,8 @@ func TestATimeInTheFutureMayMeetADeadline(t *testing.T) {
 		{"the timers were first", "rental", overdue + "return t=9h", "(order) (time)", "back (time)"},
 		{"another step was first", "rental", overdue + "insure t=3h; return t=9h", "(order) (time)", "back (time)"},
 		{"versions prove the delay", "rental", overdue + "insure t=3h v=4; return t=9h v=5", "back (time)", "back (time)"},
+		{"two clocks that are ahead", "rental", "begin; pay t=5s; lend t=2h; return t=9h", "(order) (time)", "back (time)"},
+		{"a retry was first", "rental", overdue + "lend t=8h v=4; return t=9h v=5", "lend (order) (time)", "back lend (time)"},
 		{"versions prove no delay", "rental", overdue + "insure t=9s v=4; return t=9h v=5", "(order) (time)", "back (time)"},
 	})
 }

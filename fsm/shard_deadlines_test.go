@@ -484,9 +484,11 @@ func TestDeadlinesGoByEventTimes(t *testing.T) {
 		{name: "a time before its cause that arrives in time", closed: -month, arrives: minute, impossible: true},
 		{name: "clocks that differ a little", closed: -30 * time.Second, arrives: time.Hour, passes: true, want: "reported withdrawn"},
 		{name: "a fast clock that closes", closed: time.Hour, arrives: minute, impossible: true},
-		{name: "one fast clock for both, late", opened: time.Hour, closed: time.Hour + 6*minute, want: "reported", impossible: true},
+		{name: "two fast clocks prove no delay", opened: time.Hour, closed: time.Hour + 6*minute, impossible: true},
 		{name: "one fast clock for both, in time", opened: time.Hour, closed: time.Hour + minute, impossible: true},
 		{name: "a fast clock that opens gains no time", opened: time.Hour, closed: 6 * minute, arrives: 6 * minute, passes: true, want: "reported", impossible: true},
+		{name: "nor once its time has come", opened: time.Hour, closed: 61 * minute, arrives: 61 * minute, passes: true, want: "reported", impossible: true},
+		{name: "one fast clock and an outage", opened: time.Hour, closed: 61 * minute, arrives: 2 * time.Hour, passes: true, want: "reported withdrawn", impossible: true},
 	} {
 		for _, limit := range limits {
 			t.Run(c.name+"/"+limit.text[:8], func(t *testing.T) {

@@ -415,7 +415,10 @@ func (j *Judge) timeoutDeadline(in *Instance, within int64) statev1.RuleDeadline
 
 // TimesOf returns the times of the step req in the form in which package rules compares them with deadlines. The result has nothing else.
 func (j *Judge) TimesOf(req *StepRequest) rules.Step {
-	return rules.Step{Now: j.Entry.Now, Arrived: req.Arrived, EventTime: req.EventTime, ByEvents: j.Entry.Level >= feature.EventTime, Sourced: req.Sourced}
+	return rules.Step{
+		Now: j.Entry.Now, Arrived: req.Arrived, EventTime: req.EventTime, Sourced: req.Sourced,
+		ByEvents: j.Entry.Level >= feature.EventTime, DoubtsFuture: j.Entry.Level >= feature.FutureTimes,
+	}
 }
 
 // countImpossibleTime counts the step seq as unchecked in the shard's counters, because its event time cannot be true. It adds no report to

@@ -57,7 +57,7 @@ func (j *Judge) baseRuleStep(version *SpecVersionState, in *Instance, seq uint64
 	st := rules.Step{
 		Seq: seq, From: kept.T.From, Action: kept.T.Action, To: kept.T.To, Now: kept.Time, Arrived: req.Arrived, EventTime: req.EventTime,
 		Data: req.Data, ID: in.ID, Meta: in.Meta, MissingCauses: req.MissingCauses, Maybe: j.ambiguousActions(version, kept),
-		ByEvents: j.Entry.Level >= feature.EventTime, WentLive: req.wentLive,
+		ByEvents: j.Entry.Level >= feature.EventTime, DoubtsFuture: j.Entry.Level >= feature.FutureTimes, WentLive: req.wentLive,
 	}
 	st.Uncertainty, st.NamesMissingKey = kept.ClockUncertainty(), j.Entry.Level >= feature.Proof
 	st.HeedsLeftOut, st.BlamesOwnFields = j.Entry.Level >= feature.LeftOut, j.Entry.Level >= feature.ListedOnce

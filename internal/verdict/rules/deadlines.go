@@ -95,6 +95,9 @@ func (c *stepCheck) inTime(d *statev1.RuleDeadline) bool {
 	return met
 }
 
+// mayBeRunning reports whether the deadline d may not have passed when the step happened.
+func (c *stepCheck) mayBeRunning(d *statev1.RuleDeadline) bool { return c.inTime(d) || c.MayMeet(d) }
+
 // withdraw takes back the reported findings about the deadline d, and about the deadlines that d has replaced in migrations, as far as
 // excused accepts each deadline. reason goes into the withdrawals, and is 0 if the step came in time.
 func (c *stepCheck) withdraw(d *statev1.RuleDeadline, reason typesv1.UncheckedReason, excused func(*statev1.RuleDeadline) bool) {
@@ -177,7 +180,7 @@ func (c *stepCheck) abandonDeadlines(r *rule, keys func(string) bool) bool {
 // open starts a deadline for a rule and key, which falls due after the duration within. If such a deadline is still running, the step
 // counts as a retry and does not restart it. open returns why it cannot start the deadline, or nil.
 func (c *stepCheck) open(rule int, key string, within value) *unknownReason {
-	if i := c.deadlineIndex(rule, key); i >= 0 && c.inTime(c.state.Deadlines[i]) {
+	if i := c.deadlineIndex(rule, key); i >= 0 && c.mayBeRunning(c.state.Deadlines[i]) {
 		return nil
 	}
 	c.end(rule, key)

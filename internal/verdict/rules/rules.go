@@ -224,6 +224,8 @@ type Step struct {
 	ByEvents, Sourced, WentLive bool
 	// Undated is set for a source's record without a time. It may have been read at any time after it happened.
 	Undated bool
+	// DoubtsFuture is set from feature.FutureTimes on. A deadline then gains no time from a step that opens it and is dated in the future.
+	DoubtsFuture bool
 	// Earliest is 0 unless the step is dated in the future, and that time is doubted. It is then the earliest time that the step may have.
 	Earliest int64
 	// BackfillFollows is set if the step has Gap and the caller will call ApplyBackfill next. Only the totals of the actions that Gap

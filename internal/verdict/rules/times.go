@@ -15,6 +15,12 @@ const Skew = int64(time.Minute)
 // isDatedAhead reports whether the event time of the step is more than Skew after its arrival. It is false below feature.EventTime.
 func (st *Step) isDatedAhead() bool { return st.ByEvents && st.EventTime > st.Arrived+Skew }
 
+// isDatedOnArrival reports whether the event time of the step agrees with its arrival, so that its clock is not far ahead. It is false below
+// feature.FutureTimes.
+func (st *Step) isDatedOnArrival() bool {
+	return st.DoubtsFuture && max(st.EventTime-st.Arrived, st.Arrived-st.EventTime) <= Skew
+}
+
 // Deadline returns a deadline that the step opens and that lasts for within nanoseconds, for an instance on the cluster's clock.
 func (st *Step) Deadline(within int64) statev1.RuleDeadline {
 	return st.deadline(numberOf(within), false)
@@ -65,6 +71,8 @@ func (st *Step) Meets(d *statev1.RuleDeadline, eventClock bool) (met, impossible
 		return st.EventTime <= d.Due, false
 	case st.EventTime == 0 || early:
 		return st.Arrived <= d.Due, early
+	case fast && st.isDatedOnArrival():
+		return min(st.EventTime, st.Arrived) <= d.Due, false
 	}
 	// A source keeps its order. So if this step seems to precede the one that opened the deadline, that one lacked its true time.
 	untimed := st.ByEvents && st.Sourced && d.Happened == 0 && d.Due == d.EventDue && st.EventTime < d.Due-d.Within-Skew
@@ -72,10 +80,9 @@ func (st *Step) Meets(d *statev1.RuleDeadline, eventClock bool) (met, impossible
 	return st.EventTime <= d.EventDue || !fast && st.Arrived <= min(d.Due, d.EventDue), untimed || st.isDatedAhead()
 }
 
-// MayMeet reports whether the step is dated in the future, and so may have happened in time for d, whenever it has arrived. If the step
-// that opened d is dated so too, both may have one clock, and their times decide.
+// MayMeet reports whether the step is dated in the future, and so may have happened in time for d, whenever it has arrived.
 func (st *Step) MayMeet(d *statev1.RuleDeadline) bool {
-	return st.Earliest != 0 && st.Earliest <= d.Due && !wasOpenedAhead(d)
+	return st.Earliest != 0 && st.Earliest <= d.Due
 }
 
 // wasOpenedAhead reports whether the step that opened a deadline was dated ahead of its arrival, so that Due counts from the arrival.
