@@ -572,16 +572,18 @@ func (w *busyWallet) misjudged(steps []busy.Step) (list []string) {
 		}
 	}
 	unexplained := slices.Clone(accused)
-	steps = slices.SortedFunc(slices.Values(steps), func(a, b busy.Step) int { return a.At.Compare(b.At) })
+	byTime := func(a, b busy.Step) int { return a.At.Compare(b.At) }
+	steps = slices.SortedStableFunc(slices.Values(steps), func(a, b busy.Step) int { return a.Committed.Compare(b.Committed) })
 	for i, st := range steps {
 		if !st.Wrong {
 			continue
 		}
-		until := steps[len(steps)-1].At
-		if next := slices.IndexFunc(steps, func(o busy.Step) bool { return o.At.Sub(st.At) > raceWindow }); next >= 0 {
-			until = slices.MinFunc(steps[next:], func(a, b busy.Step) int { return a.Committed.Compare(b.Committed) }).At
+		first, last := slices.MinFunc(steps[i-1:i+1], byTime).At, slices.MaxFunc(steps[i-1:i+1], byTime).At
+		until := slices.MaxFunc(steps, byTime).At
+		if next := slices.IndexFunc(steps, func(o busy.Step) bool { return o.At.Sub(last) > raceWindow }); next >= 0 {
+			until = steps[next].At
 		}
-		isNear := func(at time.Time) bool { return steps[i-1].At.Sub(at) <= raceWindow && !at.After(until) }
+		isNear := func(at time.Time) bool { return first.Sub(at) <= raceWindow && !at.After(until) }
 		if !slices.ContainsFunc(accused, isNear) && !slices.ContainsFunc(avoided, isNear) {
 			list = append(list, fmt.Sprint("no deviation at ", st.At))
 		}

@@ -179,13 +179,14 @@ func (i *inspection) checkUnknownOrder(followed []*event, byTime verdict) {
 	}
 }
 
-// isUndecided reports whether Spex lists a forbidden step as a possible deviation, since it has given up the search for another order.
+// isUndecided reports whether Spex lists a forbidden step or a broken rule as a possible deviation, since it has given up the search for
+// another order.
 func (i *inspection) isUndecided(r remark) bool {
 	namesIt := func(p *typesv1.PossibleDeviation) bool {
 		atItsStep := slices.Contains(p.GetSeqs(), i.steps[r.place].GetSeq())
-		return isForTheLimit(p) && atItsStep && transitionName(p.GetTransition()) == r.subject
+		return isForTheLimit(p) && atItsStep && titleOf(p) == r.kind+" "+r.subject
 	}
-	return r.kind == forbidden && slices.ContainsFunc(i.instance.GetPossibleDeviations(), namesIt)
+	return r.due.IsZero() && slices.ContainsFunc(i.instance.GetPossibleDeviations(), namesIt)
 }
 
 // isLostByRestore reports whether a remark is a transition timeout that Spex lacks, and that a restore has begun anew.

@@ -60,6 +60,12 @@ func TestAnUndecidedDeadlineThatIsMetCountsAsPassed(t *testing.T) {
 	playOnMachines(t, 113039, byTimes, coverage{})
 }
 
+// In this play, a search gives up about a broken rule.
+func TestAnUndecidedRuleIsOnlyPossiblyBroken(t *testing.T) {
+	long.OnlyOnce(t)
+	playOnMachines(t, 106149989, byTimes, coverage{})
+}
+
 // In this play, the test looks at a step that has overtaken a held one. That step is only a possible deviation until the cause arrives.
 func TestAFaultIsInDoubtWhileACauseIsAwaited(t *testing.T) {
 	long.OnlyOnce(t)

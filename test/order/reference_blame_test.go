@@ -22,11 +22,7 @@ func (c *comparison) hiddenByHoles() (faults reference.Faults) {
 			faults = append(faults, reference.Read(c.Start, steps...)...)
 		}
 	}
-	var shown []reference.Step
-	for _, st := range c.got.steps[1:] {
-		shown = append(shown, c.step(eventOf(st)))
-	}
-	faults = append(faults, reference.Read(c.Start, shown...)...)
+	faults = append(faults, c.shown...)
 	return slices.DeleteFunc(faults, func(f reference.Fault) bool { return slices.Contains(c.plain, f) || c.placeOf(f) == withoutHole })
 }
 

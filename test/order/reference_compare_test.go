@@ -20,10 +20,10 @@ type comparison struct {
 	got answer
 	// hidden has the faults that Spex may see in place of those of the plain reading, after a hole.
 	hidden reference.Faults
-	// whole has the faults of the plain reading with the true steps in its holes.
-	plain, whole reference.Faults
-	want         reference.Verdict
-	seen         coverage
+	// whole has the faults of the plain reading with the true steps in its holes, and shown those of the order that Spex shows.
+	plain, whole, shown reference.Faults
+	want                reference.Verdict
+	seen                coverage
 	// wrong has the disagreements.
 	wrong []string
 }
@@ -37,6 +37,7 @@ func compare(t testing.TB, l *life, seen coverage) *comparison {
 	c.whole = reference.Read(l.Start, steps...)
 	c.hearing = hear(t, l)
 	c.got = c.answer()
+	c.shown = c.faultsAsShown()
 	c.hidden = c.hiddenByHoles()
 	c.checkAccusations()
 	c.checkProvable()
@@ -52,6 +53,14 @@ func compare(t testing.TB, l *life, seen coverage) *comparison {
 		seen[name]++
 	}
 	return c
+}
+
+func (c *comparison) faultsAsShown() reference.Faults {
+	var steps []reference.Step
+	for _, st := range c.got.steps[1:] {
+		steps = append(steps, c.step(eventOf(st)))
+	}
+	return reference.Read(c.Start, steps...)
 }
 
 func (c *comparison) fail(format string, args ...any) {
@@ -160,9 +169,9 @@ func (c *comparison) placeOf(f reference.Fault) string {
 const maxNames, maxNamedSteps = 16, 8
 
 // isNamed reports whether the instance has a possible deviation for a fault, and whether its history shows that at the step. A deadline
-// is shown at the step that has opened it.
+// is shown at the step that has opened it. A forbidden step may have the state before it in the order that Spex shows.
 func (c *comparison) isNamed(f reference.Fault) bool {
-	names := c.got.instance.GetPossibleDeviations()
+	names, forms := c.got.instance.GetPossibleDeviations(), slices.Concat(reference.Faults{f}, c.hidden, c.shown)
 	for _, p := range names {
 		fits := func(o reference.Fault) bool { return o.Title() == titleOf(p) && reference.Faults{f}.Has(o) }
 		shows := func(st *spexv1.Step) bool {
@@ -170,7 +179,7 @@ func (c *comparison) isNamed(f reference.Fault) bool {
 			return isItsStep && slices.Contains(titlesOf(st.GetPossibleDeviations()), titleOf(p))
 		}
 		needsNoStep := len(p.GetSeqs()) == maxNamedSteps
-		if (fits(f) || slices.ContainsFunc(c.hidden, fits)) && (needsNoStep || slices.ContainsFunc(c.got.steps, shows)) {
+		if slices.ContainsFunc(forms, fits) && (needsNoStep || slices.ContainsFunc(c.got.steps, shows)) {
 			return true
 		}
 	}
@@ -197,12 +206,17 @@ func (c *comparison) checkNames() {
 			c.fail("%v is excused, but has no name", first)
 		}
 	}
-	excused = slices.Concat(excused, c.hidden)
+	excused = slices.Concat(excused, c.hidden, c.delaysOfStepsAhead())
 	for _, p := range c.got.instance.GetPossibleDeviations() {
 		if !slices.ContainsFunc(excused, func(f reference.Fault) bool { return f.Title() == titleOf(p) }) {
 			c.fail("%q is named, but is no excused fault of the plain reading", titleOf(p))
 		}
 	}
+}
+
+// delaysOfStepsAhead returns the deadlines that steps which are dated in the future seem to miss in the order that Spex shows.
+func (c *comparison) delaysOfStepsAhead() reference.Faults {
+	return slices.DeleteFunc(slices.Clone(c.shown), func(f reference.Fault) bool { return f.Wait.Until == 0 || !c.step(f.Step).Ahead })
 }
 
 // checkCounts demands that the lists, the ledger and the reports count what the instance shows.

@@ -232,7 +232,7 @@ func (h *hearing) faultOf(st *spexv1.Step, f *typesv1.Finding) reference.Fault {
 		return fault
 	}
 	due, plain := f.GetDeadline().AsTime().Sub(h.start), h.Plain()
-	fault.Step = 0
+	fault.Step, fault.Wait = 0, reference.Wait{From: due - f.GetWithin().AsDuration(), Until: due}
 	if i := slices.IndexFunc(plain, func(next reference.Step) bool { return next.Time > due }); i >= 0 {
 		fault.Step = plain[i].Number
 	}

@@ -22,9 +22,15 @@ type Fault struct {
 	Step int
 	// Name is the transition, the rule, or the state of a timeout.
 	Kind, Name string
-	// Key is that of a deadline with per.
-	Key int
+	// Key is that of a deadline with per, and Wait the time in which a deadline or a timeout has run.
+	Key  int
+	Wait Wait
 }
+
+// A Wait is the time from the step that opens a deadline until that deadline. The zero value is no deadline.
+type Wait struct{ From, Until time.Duration }
+
+func (w Wait) overlaps(o Wait) bool { return w.From < o.Until && o.From < w.Until }
 
 // Title says what is wrong, but not where.
 func (f Fault) Title() string { return f.Kind + " " + f.Name }
@@ -34,9 +40,19 @@ func (f Fault) String() string { return fmt.Sprintf("#%d %s", f.Step, f.Title())
 // Faults is a set of faults.
 type Faults []Fault
 
-// Has reports whether a fault is in the set. A step that is forbidden in another state is the same fault.
-func (all Faults) Has(f Fault) bool {
-	return slices.ContainsFunc(all, func(o Fault) bool { return o == f || o.Step == f.Step && o.Kind == Forbidden && f.Kind == Forbidden })
+// Has reports whether a fault is in the set.
+func (all Faults) Has(f Fault) bool { return slices.ContainsFunc(all, f.is) }
+
+// is reports whether two faults, perhaps of two histories, are the same. So they are if a step is forbidden in another state, or if another
+// step has opened a missed deadline while this one ran.
+func (f Fault) is(o Fault) bool {
+	switch {
+	case f.Kind != o.Kind:
+		return false
+	case f.Kind == Forbidden:
+		return f.Step == o.Step
+	}
+	return f.Name == o.Name && f.Key == o.Key && (f.Step == o.Step || f.Wait.overlaps(o.Wait))
 }
 
 // Without returns the set less some faults.
@@ -138,17 +154,17 @@ func (c *check) leaveUnchecked(rules ...string) {
 	}
 }
 
-// expire ends a deadline with a fault, if it has passed. A deadline of 0 is not open.
-func (c *check) expire(due *time.Duration, kind, name string, key int) {
-	if *due != 0 && *due < c.Time {
-		*due = 0
-		c.faults = append(c.faults, Fault{Step: c.Number, Kind: kind, Name: name, Key: key})
+// expire ends a deadline with a fault, if it has passed.
+func (c *check) expire(w *Wait, kind, name string, key int) {
+	if w.Until != 0 && w.Until < c.Time && !c.isEarly {
+		c.faults = append(c.faults, Fault{Step: c.Number, Kind: kind, Name: name, Key: key, Wait: *w})
+		*w = Wait{}
 	}
 }
 
 // open opens a deadline. It postpones none.
-func (c *check) open(due *time.Duration, within time.Duration) {
-	if *due == 0 {
-		*due = c.Time + within
+func (c *check) open(w *Wait, within time.Duration) {
+	if w.Until == 0 {
+		*w = Wait{c.Time, c.Time + within}
 	}
 }

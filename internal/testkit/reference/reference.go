@@ -54,6 +54,8 @@ type Step struct {
 	Untimed bool
 	// Ahead is set if its event time lies in the future. Time then says when it arrived, and it has happened at any time until then.
 	Ahead bool
+	// isEarly is set in a history in which such a step has happened so soon after the step before it that no deadline has passed.
+	isEarly bool
 	// Tolerance is how far its clock may be behind.
 	Tolerance time.Duration
 	// Process is who has told of the step. Each table is a process.
@@ -219,7 +221,7 @@ func (l Life) History(allowed Faults) (faults Faults, found bool) {
 			case p.hasTaken(i), waits(p, i):
 			case !steps[i].Hole && take(p, i, steps[i]):
 				return true
-			case !steps[i].Hole && slices.ContainsFunc(withKeys(steps[i]), func(st Step) bool { return take(p, i, st) }):
+			case !steps[i].Hole && slices.ContainsFunc(variants(steps[i]), func(st Step) bool { return take(p, i, st) }):
 				return true
 			case steps[i].Hole && (search(p.after(i, p.instance)) || fill(p, i)):
 				return true
@@ -250,8 +252,12 @@ func (l Life) fillings(hole Step) (steps []Step) {
 	return steps
 }
 
-// withKeys returns the steps that a step without its key may be, and nothing for any other step.
-func withKeys(st Step) (steps []Step) {
+// variants returns the other steps that a step may be if it is dated in the future, or lacks its key. No life has both.
+func variants(st Step) (steps []Step) {
+	if st.Ahead {
+		st.isEarly = true
+		return []Step{st}
+	}
 	if st.Lacks != Key {
 		return nil
 	}
@@ -280,7 +286,7 @@ func (l Life) Verdict() (v Verdict) {
 		}
 		if fewer, avoided := l.History(left.Without(f)); avoided {
 			v.Doubts, left = append(v.Doubts, left.Without(fewer...).from(f)), fewer
-		} else if len(left) == len(plain) || !l.Allows(plain.Without(f)) {
+		} else if len(v.Doubts) == 0 || !l.Allows(plain.Without(f)) {
 			v.Provable = append(v.Provable, f)
 		}
 	}

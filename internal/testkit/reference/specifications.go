@@ -57,7 +57,7 @@ rules:
 
 type rental struct {
 	state                    string
-	back, tracked, suspended time.Duration
+	back, tracked, suspended Wait
 	everLent                 bool
 	customer                 int
 	lacksCustomer            bool
@@ -91,7 +91,7 @@ func (r rental) Take(st Step) (Instance, Faults) {
 		if readsKeys && c.canCheck("same", r.lacksCustomer || st.Lacks == Key) {
 			c.require("same", !r.everLent || st.Key == r.customer)
 		}
-		r.back, r.tracked = 0, 0
+		r.back, r.tracked = Wait{}, Wait{}
 	case "suspend":
 		r.state = c.move(r.state, "suspended", "idle")
 	case "resume", "unblock":
@@ -103,13 +103,13 @@ func (r rental) Take(st Step) (Instance, Faults) {
 		r.charged = st.Time
 	case "locate":
 		c.move(r.state, "", "idle", "lent", "suspended")
-		r.tracked = 0
+		r.tracked = Wait{}
 		if r.state == "lent" {
 			c.open(&r.tracked, 90*time.Minute)
 		}
 	}
 	if r.state != "suspended" {
-		r.suspended = 0
+		r.suspended = Wait{}
 	} else if before != "suspended" {
 		c.open(&r.suspended, 90*time.Minute)
 	}
@@ -305,7 +305,7 @@ var showRules = []string{"free", "taken", "released", "empty"}
 type show struct {
 	state    string
 	held     [Keys]int
-	released [Keys]time.Duration
+	released [Keys]Wait
 }
 
 func (s show) State() string { return s.state }
@@ -336,12 +336,12 @@ func (s show) Take(st Step) (Instance, Faults) {
 		c.move(s.state, "", "selling", "closed")
 		if st.Lacks == Key {
 			c.leaveUnchecked(showRules...)
-			s.released = [Keys]time.Duration{} // the step may have met any of them
+			s.released = [Keys]Wait{} // the step may have met any of them
 			break
 		}
 		c.require("taken", s.held[st.Key] > 0)
 		s.held[st.Key]--
-		s.released[st.Key] = 0
+		s.released[st.Key] = Wait{}
 	}
 	return s, c.faults
 }
@@ -368,7 +368,7 @@ type loan struct {
 	state   string
 	charges int
 	insured bool
-	back    time.Duration
+	back    Wait
 }
 
 func (l loan) State() string { return l.state }
@@ -383,7 +383,7 @@ func (l loan) Take(st Step) (Instance, Faults) {
 		l.state = c.move(l.state, "lent", "idle")
 		c.open(&l.back, 90*time.Minute)
 	case "return":
-		l.state, l.back = c.move(l.state, "idle", "lent"), 0
+		l.state, l.back = c.move(l.state, "idle", "lent"), Wait{}
 	case "charge":
 		c.move(l.state, "", "idle", "lent")
 		l.charges++
@@ -427,7 +427,7 @@ var orderMachine = []transition{
 
 type order struct {
 	state       string
-	ships, paid time.Duration
+	ships, paid Wait
 }
 
 func (o order) State() string { return o.state }
@@ -445,10 +445,10 @@ func (o order) Take(st Step) (Instance, Faults) {
 			c.open(&o.ships, 3*time.Hour)
 		}
 	case "ship":
-		o.state, o.ships = c.follow(orderMachine, o.state), 0
+		o.state, o.ships = c.follow(orderMachine, o.state), Wait{}
 	}
 	if o.state != "paid" {
-		o.paid = 0
+		o.paid = Wait{}
 	} else if before != "paid" {
 		c.open(&o.paid, 90*time.Minute)
 	}
