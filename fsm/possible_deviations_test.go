@@ -133,6 +133,32 @@ func TestAPossibleDeviationKeepsItsName(t *testing.T) {
 	}
 }
 
+// By the times, both puts are wrong, and the missing step excuses the first. In the other order, only that first one is wrong.
+func TestAMissingStepMovesNoBlameToAnotherStep(t *testing.T) {
+	const (
+		opened  = "begin; open data=b:100 t=2s; note t=10s id=note missing=dropped"
+		racing  = "; put data=n:2,b:111 t=20.101s by=a; put data=n:8,b:108 t=20.104s by=b"
+		inDoubt = `rule "adds" is broken (close_steps); rule "adds" is broken (dropped)`
+	)
+	for _, tt := range []struct {
+		name, script, want string
+		level              uint32
+	}{
+		{"both are in doubt", racing, inDoubt, feature.PlainFaults},
+		{"later steps", racing + "; put data=n:1,b:112 t=30s; note t=25s; wait", inDoubt, feature.PlainFaults},
+		{"the missing step comes", racing + "; note t=10s id=note", `adds; rule "adds" is broken (close_steps)`, feature.PlainFaults},
+		{"the level before", racing, `adds; rule "adds" is broken (dropped)`, feature.PlainFaults - 1},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRental(t, "purse", tt.level)
+			r.play(opened + tt.script)
+			if got := r.named(); got != tt.want {
+				t.Errorf("got %q, want %q", got, tt.want)
+			}
+		})
+	}
+}
+
 func TestWhatAnEarlierLevelHasCountedKeepsItsLine(t *testing.T) {
 	const oldOrder, oldHole = "1 in the line order_unknown", "1 in the line lacks_step"
 	const dropped = "; pay t=10s missing=dropped; lend t=20s"

@@ -261,6 +261,8 @@ type replayResult struct {
 	// judgingSeq is the sequence number of the step whose request the replay is judging. It is the same while the implied step before that
 	// step is judged.
 	judgingSeq uint64
+	// excused has the faults that get their names from the order by version and time, if a search leaves them undecided.
+	excused excusedFaults
 	// faultsOnly is set if the replay only tries out orders of the steps, so that the judge may skip all work that decides no fault.
 	faultsOnly bool
 }

@@ -199,7 +199,8 @@ func (u *undoableReplay) takeEnd() reorder.Outcome {
 }
 
 // outcomeOf tells package reorder how faults of the order that is being tried compare with those of the order by version and time. It pairs
-// each with a different fault of that order. A fault without a partner is new, and flags the outcome as worse.
+// each with a different fault of that order. A fault without a partner is new, and flags the outcome as worse, unless that order
+// has excused it.
 func (u *undoableReplay) outcomeOf(faults []faultKey) reorder.Outcome {
 	outcome := reorder.Outcome{Work: 1 + rules.Weight(u.in.Rules)}
 	for _, f := range faults {
@@ -208,7 +209,7 @@ func (u *undoableReplay) outcomeOf(faults []faultKey) reorder.Outcome {
 			i = u.unusedMatch(f, faults, outcome.Faults)
 		}
 		if i < 0 {
-			outcome.Worse = true
+			outcome.Worse = outcome.Worse || !u.search.excused.has(f)
 		} else {
 			outcome.Faults = append(outcome.Faults, i)
 		}

@@ -99,6 +99,8 @@ type orderSearch struct {
 	// undecided has the faults that the search could neither avoid nor prove within its budget. Once they are listed here, a replay makes
 	// possible deviations of them, and no findings.
 	undecided []faultKey
+	// excused has the faults that a missing step excuses in the order by version and time.
+	excused excusedFaults
 	// gaveUp is set if the legacy search, which tries swaps of close steps (trySwaps), has stopped at the limit on its work.
 	gaveUp bool
 }
@@ -168,6 +170,7 @@ func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replayResul
 // left undecided, and gets those that this search has given up on.
 func (o *orderSearch) beginReplay(steps []timeline.Step, requests []ownAndImpliedSeq) *replayer {
 	r := newReplayer(o.judge, o.rec, o.version, o.draft, o.base, requests)
+	r.excused = o.excused
 	for i := range steps {
 		st := r.in.History.At(steps[i].Seq)
 		st.setChoice(steps[i].Choice)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -60,6 +61,25 @@ func (o *orderSearch) excusedOnlyIn(r *replayResult) (list []avoidedFault) {
 	return list
 }
 
+// excusedFaults has the possible deviations of the order by version and time that a missing step explains. Another order may lack that
+// explanation, as when a further step comes between the two. The fault is no new one then, and stays excused.
+type excusedFaults possible.List
+
+// excusedFaults returns those of the search's best order, which must still be that by version and time.
+func (o *orderSearch) excusedFaults() excusedFaults {
+	if o.judge.Entry.Level < feature.PlainFaults {
+		return nil
+	}
+	return excusedFaults(o.best.rec.Live.PossibleDeviations().Of(ledger.LacksStep))
+}
+
+// has reports whether f, a forbidden step or a broken rule, is among the excused faults. It is false for a deadline.
+func (all excusedFaults) has(f faultKey) bool {
+	return !f.isDeadline() && slices.ContainsFunc(all, func(d *possible.Deviation) bool {
+		return d.Kind == f.kind && d.Rule == f.rule && slices.Contains(d.Seqs, f.seq)
+	})
+}
+
 // withNames returns a copy of old, which has the possible deviations of an instance, with one added for each of the faults. It returns old
 // itself if there are no faults. old may be nil.
 func withNames(old *statev1.Possibilities, faults []avoidedFault) *statev1.Possibilities {
@@ -106,6 +126,9 @@ func (o *orderSearch) avoidedFaults(timeOrder *orderSearch, busy bool) (found []
 		revealing := mended == 0 || nextRace && slices.ContainsFunc(leading, avoidedFault.isForbiddenMove)
 		if !revealing { // a fault that the previous order lacked exists only in this intermediate order, and is left out
 			faults = slices.DeleteFunc(faults, func(f avoidedFault) bool { return indexOfFault(before, f) < 0 })
+		}
+		if o.judge.Entry.Level >= feature.PlainFaults {
+			faults = slices.DeleteFunc(faults, func(f avoidedFault) bool { return !slices.ContainsFunc(timeOrder.faults, f.matches) })
 		}
 		updateReasons(found, faults)
 		atOnce := busy && !slices.ContainsFunc(faults, avoidedFault.isForbiddenMove)

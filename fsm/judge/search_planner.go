@@ -104,6 +104,7 @@ func (p *orderSearchPlanner) attempt(base *statev1.SavedState, budget int) *orde
 	if len(o.faults) == 0 && !p.version.hasRecentFault(o.best.rec.Live) {
 		return a
 	}
+	o.excused = o.excusedFaults()
 	finder := newOpenFaultFinder(p.judge, p.version, o.best.rec.Live, p.rec.Live, p.revisionTrigger, min(base.Seq+1, p.rank-min(p.rank, minExaminedSteps)))
 	a.open, a.busy = finder.openFaults(o.faults), finder.isBusy()
 	if slices.ContainsFunc(a.open, a.replaysStepOf) {
@@ -223,9 +224,9 @@ func (a *orderSearchAttempt) betterOf(further *orderSearchAttempt) *orderSearchA
 }
 
 // conclude turns the attempt into a revision with its best order. The faults that this order avoids become possible deviations. A fault
-// that is still open becomes undecided, unless the attempt has proved it from the oldest usable saved state. c is the change that has led
-// to the search, and work the number of judged steps to take from the instance's budget for further searches. conclude returns nil if the
-// order forbids a step that an earlier version of the specification has allowed.
+// that is still open becomes undecided, unless the attempt has proved it from the oldest usable saved state. So does a fault that only the
+// order by time excuses. c is the change that has led to the search, and work the number of judged steps to take from the instance's budget
+// for further searches. conclude returns nil if the order forbids a step that an earlier version of the specification has allowed.
 func (a *orderSearchAttempt) conclude(c revisionTrigger, work int) *HistoryRevision {
 	for _, f := range a.open {
 		// The fault lies before the attempt's saved state, and the replay has not found it again.
@@ -239,7 +240,12 @@ func (a *orderSearchAttempt) conclude(c revisionTrigger, work int) *HistoryRevis
 			}
 		}
 	}
-	reordered := a.orderSearch != a.timeOrder
+	reordered, gaveUp := a.orderSearch != a.timeOrder, len(a.undecided) > 0
+	for _, f := range a.faults {
+		if a.excused.has(f) && !slices.Contains(a.timeOrder.faults, f) {
+			a.undecided = append(a.undecided, f)
+		}
+	}
 	if len(a.undecided) > 0 {
 		a.best = a.replay(a.steps, a.arrangement(a.best))
 	}
@@ -253,7 +259,7 @@ func (a *orderSearchAttempt) conclude(c revisionTrigger, work int) *HistoryRevis
 		work += TimerReorderWork
 	}
 	left := a.draft.creditAfter(work, a.judge.Entry.Now)
-	left.DueInPause = left.DueInPause || len(a.undecided) > 0 && c.byStep()
+	left.DueInPause = left.DueInPause || gaveUp && c.byStep()
 	a.best.rec.Live.Credit = left
 	a.searchChangedState = left != a.draft.Credit || len(a.undecided) > 0 || a.hadUndecided()
 	return &a.HistoryRevision

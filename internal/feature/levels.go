@@ -348,6 +348,9 @@ const (
 	// OnlyAhead: a forbidden step leads only to a state that lies ahead of its instance, and opens only the deadlines that an allowed step
 	// could still meet.
 	OnlyAhead = 14
+	// PlainFaults: a search measures other orders by all faults of the order by time, also by those that a missing step excuses there. It
+	// names no other fault as a possible deviation.
+	PlainFaults = 14
 	// LearnedOrder: with a learned model, a step is dropped and listed if only a guessed order would make it a fault, also a source's record.
 	LearnedOrder = 14
 	// StepsAfterRollout: an instance leaves the version of an ended rollout when it takes a removed step, or one that a later file adds.

@@ -164,6 +164,14 @@ func TestRareLivesFollowTheDefinition(t *testing.T) {
 		{"overlapping", 1052, "a late step mends a fault long after the first race of a search"},
 		{"many-holes", 117050139, "a replay of the stored order excuses a timeout that the timers have counted"},
 		{"many-holes", 481589450, "a fault is allowed in the state that an excuse has assumed, and a later, correct step is not"},
+		{"skipped", 2033, "another order avoids a fault, and has one that a hole excuses in the plain reading"},
+		{"threads", 211, "a second race has another fault once the first one is mended"},
+		{"orders", 367, "a second race avoids a deadline that another step opens once the first one is mended"},
+		{"orders", 383, "in another order, a later step opens the missed deadline"},
+		{"stalling", 3009, "a search gives up about a step that it has moved to another state"},
+		{"future", 32, "a deadline lies between two steps that are dated in the future"},
+		{"future-versions", 18, "a step that is dated in the future opens a deadline, and one with a true time misses it"},
+		{"future-versions", 207, "a retry that is dated in the future comes before the awaited step"},
 	} {
 		i := slices.IndexFunc(settings, func(s setting) bool { return s.name == rare.setting })
 		if settings[i].steps > 100 && long.Pick(true, false) {
