@@ -6,6 +6,7 @@ import (
 	xxhash "github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/fsm/internal/reorder"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -173,7 +174,7 @@ func (u *undoableReplay) stepFaults(f *undoFrame) (faults []faultKey) {
 		faults = append(faults, faultKey{seq: f.request.seq, kind: ledger.Step})
 	}
 	for _, found := range u.findings[f.findings:] {
-		switch hash := xxhash.Sum64String(found.rule + "\x00" + found.key); {
+		switch hash := xxhash.Sum64String(found.rule+"\x00"+found.key) * u.openerFactor(found.seq); {
 		case found.Kind == rules.Broken:
 			faults = append(faults, found.faultKey)
 		case found.isDeadline() && found.Withdrawn:
@@ -183,12 +184,21 @@ func (u *undoableReplay) stepFaults(f *undoFrame) (faults []faultKey) {
 		}
 	}
 	if h.Has(f.latestSeq) && h.At(f.latestSeq).MissedTransitionTimeout() {
-		u.historyHash++
+		u.historyHash += u.openerFactor(f.latestSeq)
 	}
 	if slices.Contains(u.causes, f.request.seq) {
 		u.historyHash += xxhash.Sum64String(u.in.State) * (2*f.request.seq + 1)
 	}
 	return faults
+}
+
+// openerFactor returns what the step seq adds to the hash of a missed deadline that it has opened. Two orders that miss deadlines of one
+// rule at different times must not count as one, since only one of them may have a fault of the order by time.
+func (u *undoableReplay) openerFactor(seq uint64) uint64 {
+	if u.judge.Entry.Level < feature.DistinctMisses {
+		return 1
+	}
+	return 2*seq + 1
 }
 
 // takeEnd ends an order in which all requests are judged. It lets those deadlines pass that the shard's timers have reported, and returns

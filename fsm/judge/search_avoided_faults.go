@@ -153,7 +153,11 @@ func (o *orderSearch) avoidedIn(r *replayResult, passed, passing int) (list []av
 		return nil
 	}
 	seq, reason := o.reasonForMove(passed, passing)
-	for _, f := range unmatched(o.faultsOf(r), o.faults) {
+	own, best := o.faultsOf(r), o.faults
+	if o.judge.Entry.Level >= feature.DistinctMisses {
+		own, best = except(own, best), except(best, own)
+	}
+	for _, f := range unmatched(own, best) {
 		name := o.judge.possibleToStore(o.version, r.nameOf(o.version, f))
 		name.Reason = reason
 		list = append(list, avoidedFault{f, name, seq})
@@ -192,6 +196,11 @@ func (o *orderSearch) reasonForMove(passed, passing int) (seq uint64, reason str
 func withStepAt(list []int, step, rank int) []int {
 	others := slices.DeleteFunc(slices.Clone(list), func(i int) bool { return i == step })
 	return slices.Insert(others, rank, step)
+}
+
+// except returns the elements of faults that others lacks.
+func except(faults, others []faultKey) []faultKey {
+	return slices.DeleteFunc(slices.Clone(faults), func(f faultKey) bool { return slices.Contains(others, f) })
 }
 
 // unmatched returns the elements of faults for which others, the faults of another order, does not have the same fault. Each element of

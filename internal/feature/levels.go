@@ -351,6 +351,8 @@ const (
 	// PlainFaults: a search measures other orders by all faults of the order by time, also by those that a missing step excuses there. It
 	// names no other fault as a possible deviation.
 	PlainFaults = 14
+	// DistinctMisses: a search tells the missed deadlines of one rule apart by the steps that have opened them.
+	DistinctMisses = 14
 	// LearnedOrder: with a learned model, a step is dropped and listed if only a guessed order would make it a fault, also a source's record.
 	LearnedOrder = 14
 	// StepsAfterRollout: an instance leaves the version of an ended rollout when it takes a removed step, or one that a later file adds.

@@ -166,6 +166,8 @@ func TestRareLivesFollowTheDefinition(t *testing.T) {
 		{"many-holes", 481589450, "a fault is allowed in the state that an excuse has assumed, and a later, correct step is not"},
 		{"skipped", 2033, "another order avoids a fault, and has one that a hole excuses in the plain reading"},
 		{"threads", 211, "a second race has another fault once the first one is mended"},
+		{"threads", 3011, "two orders lead to one state, and miss the same timeout at different times"},
+		{"threads", 106150167, "another order avoids the first of two timeouts in one state"},
 		{"orders", 367, "a second race avoids a deadline that another step opens once the first one is mended"},
 		{"orders", 383, "in another order, a later step opens the missed deadline"},
 		{"stalling", 3009, "a search gives up about a step that it has moved to another state"},
