@@ -49,6 +49,9 @@ func (x FaultExcuser) judgeAfterMissingSteps(t model.Transition, req *StepReques
 		next.SetFlag(NamedState, true)
 	}
 	c = x.crossMissingSteps(seq, &next, x.EarliestTimeAfter(x.In.Latest()))
+	if req.wasAllowed() {
+		c.To = nil
+	}
 	if !c.Explains() {
 		return c, r
 	}

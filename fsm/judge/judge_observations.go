@@ -46,6 +46,8 @@ type StepFromObservation struct {
 	// Adoption tells about the unseen earlier steps of an instance that this step adopts. It is nil for other steps, and below
 	// feature.Adoption.
 	Adoption *stepsBeforeAdoption
+	// unmoved is the step as it is stored, if a replay finds it in the state in which it was judged. Otherwise it is nil.
+	unmoved *Step
 }
 
 // stepsBeforeAdoption is what is known about the steps that an instance took before its adoption, and that Spex has not seen.

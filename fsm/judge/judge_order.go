@@ -274,7 +274,7 @@ func (j *Judge) planAgain(
 	}
 	t := st.requestedTransition()
 	t.From = cmp.Or(t.From, state)
-	if t.To == "" && st.T.To != "" && j.keepsTarget(version, t.From, *st.T) {
+	if t.To == "" && st.T.To != "" && slices.Contains(j.targets(version, t.From, t.Action), st.T.To) {
 		t.To = st.T.To
 	}
 	return j.planTransition(steps, key, version, state, t)
@@ -289,7 +289,7 @@ func (j *Judge) judgeAgain(rec *InstanceRecord, version *SpecVersionState, seq, 
 		replayedSeq: seq, rankOffset: int16(rank - seq), StepKind: plan.Kind, Admitted: true, StepPayload: stored.StepPayload, OrderEvidence: stored.OrderEvidence,
 		Arrived: stored.arrived(), Sourced: stored.HasFlag(FromSource), MissingCauses: stored.Extra.GetMissingCauses(), Causes: stored.Extra.GetCauses(),
 	}
-	req.Cause, req.FromLog = in.History.LatestOf(req.Causes), stored.isExported()
+	req.Cause, req.FromLog, req.unmoved = in.History.LatestOf(req.Causes), stored.isExported(), plan.unmoved
 	j.Entry.Now = stored.Time
 	_ = j.JudgeStep(rec, version, plan.T, req) // never fails, since req.Admitted is set
 	st := in.History.At(seq)

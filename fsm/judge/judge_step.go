@@ -49,6 +49,7 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	}
 	if j.replaying != nil {
 		r = FaultExcuser{j, version, rec.Key, in}.excuseUndecided(r)
+		r.keepJudgementOf(req.unmoved)
 	}
 	r.Time, r.StepPayload, r.Kind, r.OrderEvidence, r.RankOffset = j.Entry.Now, req.StepPayload, req.StepKind, req.OrderEvidence, req.rankOffset
 
@@ -111,6 +112,22 @@ type transitionVerdict struct {
 	cause  uint64
 	// needsRun is set if the judge must follow the instance's run through the specification from this step on.
 	needsRun bool
+}
+
+// keepJudgementOf gives a replayed step the judgement and the origin with which it is stored, if it deviates for the same reason.
+// They have the grade and the acceptances of their own time. stored may be nil.
+func (r *transitionVerdict) keepJudgementOf(stored *Step) {
+	if stored == nil || r.Judgement == nil {
+		return
+	}
+	was, is := stored.Judgement, r.Judgement
+	hasSameCause := was.GetCauseSeq() == is.CauseSeq && was.GetCauseState() == is.CauseState
+	if hasSameCause && was.GetReason() == is.Reason {
+		r.Verdict, r.Judgement = stored.Verdict, was
+	}
+	if r.Origin != nil && proto.Equal(r.Origin.Transition, stored.Origin.GetTransition()) && r.Origin.Seq == stored.Origin.Seq {
+		r.Origin = stored.Origin
+	}
 }
 
 // timeoutCheckResult is the result of checking a step against the transition timeout that ran before it.
@@ -268,7 +285,7 @@ func (j *Judge) LooksUp(version *SpecVersionState) bool {
 // lookUp judges the transition t by looking up its states and its action in the specification, by name. The version's model only adds the
 // transitions that people have accepted, and an allowed step has the conformance "new" if the model lacks it and cannot learn it.
 func (j *Judge) lookUp(version *SpecVersionState, inst *Instance, t model.Transition, req StepRequest) transitionVerdict {
-	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}}
+	r := transitionVerdict{Step: Step{T: req.findInModel(version, t), Verdict: typesv1.Verdict_VERDICT_OK}}
 	reason := ""
 	if r.T != nil {
 		j.Tally(version.Key, *r.T)
@@ -357,7 +374,7 @@ func (j *Judge) CheckModelLimit(version *SpecVersionState, t model.Transition, k
 // it only tells in which of several possible states the instance is during a rollout. Even with a learned model the verdict is there at
 // once, without the shard's leader.
 func (j *Judge) judgeJump(version *SpecVersionState, in *Instance, t model.Transition, req StepRequest) transitionVerdict {
-	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}}
+	r := transitionVerdict{Step: Step{T: req.findInModel(version, t), Verdict: typesv1.Verdict_VERDICT_OK}}
 	accepted := r.T != nil
 	if !accepted {
 		r.T = new(t)
@@ -452,21 +469,6 @@ func (sv *SpecVersionState) usualTransition(from, action string) (t model.Transi
 // wouldMove reports whether a version allows the action of t, which has kept its state because another version forbids it.
 func (j *Judge) wouldMove(version *SpecVersionState, t model.Transition) bool {
 	return j.Entry.Level >= feature.OnlyAhead && t.From == t.To && version.Table().Enables(t.From, t.Action)
-}
-
-// keepsTarget reports whether a stored step that has named no state keeps the target of its transition t, if a replay finds it in the given
-// state. It does if that is one of several targets there. So does a forbidden step from below feature.OnlyAhead that is still in its place,
-// since it and the steps after it have been counted with that target.
-func (j *Judge) keepsTarget(version *SpecVersionState, state string, t model.Transition) bool {
-	targets := j.targets(version, state, t.Action)
-	if len(targets) != 1 {
-		return slices.Contains(targets, t.To)
-	}
-	if j.Entry.Level < feature.OnlyAhead || state != t.From || targets[0] == t.To {
-		return false
-	}
-	guess, ok := version.usualTransition(state, t.Action)
-	return ok && targets[0] == version.Table().ForbiddenTarget(guess) && t.To == version.Table().Unmoved(guess)
 }
 
 // A step can name its causes: the steps that it follows from. Such a step must be allowed twice: in the current

@@ -28,6 +28,8 @@ type replayer struct {
 	version *SpecVersionState
 	// in is the replayer's own copy of the instance, in which it judges the steps. rec.Live points to the same copy.
 	in *Instance
+	// judged is the history of the stored instance, with the verdicts that have been counted.
+	judged *StepHistory
 	replayProgress
 	// oftenLate is set if more than one of the replayed steps arrived late. More late steps are then likely, so the replay saves states at
 	// shorter intervals, which keeps later replays short.
@@ -57,13 +59,13 @@ type ownAndImpliedSeq struct {
 const unranked = math.MaxInt16
 
 // newReplayer returns a replayer with a copy of the given instance (the parameter from), set back to the saved state base. requests has all
-// requests after that state, in the order in which to judge them. The instance's record rec supplies only its key, its version, and the
-// versions from which it was migrated.
+// requests after that state, in the order in which to judge them. The record rec has the instance as it is stored.
 func newReplayer(j *Judge, rec *InstanceRecord, version *SpecVersionState, from *Instance, base *statev1.SavedState, requests []ownAndImpliedSeq) *replayer {
 	scratch, in := NewInstance()
 	scratch.Key, scratch.Spec, scratch.EarlierVersions = rec.Key, rec.Spec, rec.EarlierVersions
 	*in = *from
 	r := &replayer{replayResult: &replayResult{rec: scratch, requests: requests, stored: from}, judge: j, version: version, in: in}
+	r.judged = &rec.Live.History
 	if j.Entry.Level < feature.Overlap {
 		r.replayProgress = in.legacyProgressAt(base)
 	} else {
@@ -108,7 +110,7 @@ func (r *replayer) take(e *ownAndImpliedSeq) {
 
 	stored := *in.History.At(e.seq)
 	var buf [2]StepFromObservation
-	steps, err := j.planAgain(buf[:0], r.rec.Key, r.version.versionForNextStep(in, &stored), in.State, &stored)
+	steps, err := r.plan(buf[:0], e.seq, &stored)
 	if err != nil {
 		r.refused, r.refusedSeq = err, e.seq
 		return
@@ -139,6 +141,19 @@ func (r *replayer) take(e *ownAndImpliedSeq) {
 	}
 	r.assignNextRank(e.seq, stored, steps)
 	in.OrderUnknown = in.OrderUnknown || stored.againstTimes()
+}
+
+// plan appends to steps what the request behind st, the step seq, leads to in the state that the replay has reached. If the step was judged
+// in that state before, and nothing has excused it there, it keeps its transition.
+func (r *replayer) plan(steps []StepFromObservation, seq uint64, st *Step) ([]StepFromObservation, *refusal.Error) {
+	if r.judged.Has(seq) && r.judge.Entry.Level >= feature.UnmovedSteps {
+		old := r.judged.At(seq)
+		isUnmoved := *old.T == *st.T && old.Kind == st.Kind && old.T.From == r.in.State
+		if isUnmoved && old.Kind != StepSetAside && !old.Excused() {
+			return append(steps, StepFromObservation{T: *old.T, Kind: old.Kind, unmoved: old}), nil
+		}
+	}
+	return r.judge.planAgain(steps, r.rec.Key, r.version.versionForNextStep(r.in, st), r.in.State, st)
 }
 
 // droppedDeadlines returns the deadlines of rules that the replayed steps have opened, and that the stored instance has dropped when they

@@ -29,7 +29,7 @@ func (sv *SpecVersionState) FirstStepFor(c *statev1.Step, ended string) (first S
 		}
 		return first, continues
 	case ended != "":
-		return StepFromObservation{model.Init(ended), StepAdopted, &stepsBeforeAdoption{backfillState: ended}}, true
+		return StepFromObservation{T: model.Init(ended), Kind: StepAdopted, Adoption: &stepsBeforeAdoption{backfillState: ended}}, true
 	}
 	b := sv.beginnings().Of(lookup.FirstRecord{
 		From: cmp.Or(o.GetFromState(), o.GetReading().GetEarlierState()), Action: c.GetAction(), To: c.GetToState(), Existed: o.GetReading().GetExisted(),
@@ -37,7 +37,8 @@ func (sv *SpecVersionState) FirstStepFor(c *statev1.Step, ended string) (first S
 	if b.Age == lookup.MustBeNew {
 		return StepFromObservation{T: model.Init(b.State)}, b.Before
 	}
-	return StepFromObservation{model.Init(b.State), StepAdopted, &stepsBeforeAdoption{backfillState: b.UnseenUpTo, maybeActions: b.Maybe}}, b.Before
+	unseen := &stepsBeforeAdoption{backfillState: b.UnseenUpTo, maybeActions: b.Maybe}
+	return StepFromObservation{T: model.Init(b.State), Kind: StepAdopted, Adoption: unseen}, b.Before
 }
 
 // FirstStepAsObserved returns the first step of an unknown instance that the observation c begins or adopts, in the state that c names or

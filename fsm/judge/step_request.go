@@ -2,6 +2,7 @@ package judge
 
 import (
 	"github.com/spexio/spex/fsm/internal/requests"
+	"github.com/spexio/spex/internal/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -38,6 +39,8 @@ type StepRequest struct {
 	// minus that number.
 	replayedSeq uint64
 	rankOffset  int16
+	// unmoved is the step as it is stored, if a replay finds it in the state in which it was judged. Otherwise it is nil.
+	unmoved *Step
 	// Overtaken is set if later records of the step's source have been read before this one. HasImpliedStep is set if the same request has
 	// stored an implied step just before this one.
 	Overtaken, HasImpliedStep bool
@@ -64,6 +67,21 @@ type StepRequest struct {
 	// is nil for other steps, and is valid only while its command is applied.
 	SourceInfo *typesv1.Reading
 }
+
+// findInModel returns the model's copy of t, the transition of the step, or nil if the model lacks it. For an unmoved step, the answer is
+// that of its own time: an acceptance or a seal that has come or ended since does not change its verdict.
+func (req *StepRequest) findInModel(version *SpecVersionState, t model.Transition) *model.Transition {
+	switch {
+	case req.unmoved == nil:
+		return version.findTransition(t)
+	case req.wasAllowed():
+		return req.unmoved.T
+	}
+	return nil
+}
+
+// wasAllowed reports whether the step is unmoved, and its transition was allowed when it was judged.
+func (req *StepRequest) wasAllowed() bool { return req.unmoved != nil && req.unmoved.tallied() }
 
 // Precedes reports whether the requested step happened before the stored step st, by their places in the log of a database, or else by
 // their times. It is false if either has no time.

@@ -354,6 +354,8 @@ const (
 	StepsAfterRollout = 14
 	// RetiredUnchecked: the ledger keeps the unchecked findings of a version that is retired.
 	RetiredUnchecked = 14
+	// UnmovedSteps: a step that a replay finds in the state in which it was judged keeps its transition, and what the model said of it then.
+	UnmovedSteps = 14
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

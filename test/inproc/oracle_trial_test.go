@@ -41,8 +41,6 @@ func (tr *trial) apply(r *rulebook) {
 	}
 	s := r.specification(tr.spec, typesv1.FirstModel_FIRST_MODEL_SPECIFICATION)
 	s.HistoryLimit = uint32(1000 + slices.Index(tr.versions, r)) // no two versions are the same by chance
-	// The oracle judges each step once. A replay would judge it again, by the acceptances and the seal of that later time.
-	s.ArrivalOrder = true
 	_, err := tr.m.ApplyWith(tr.Context(), s, forNew)
 	tr.must(err)
 }
