@@ -49,7 +49,7 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	}
 	if j.replaying != nil {
 		r = FaultExcuser{j, version, rec.Key, in}.excuseUndecided(r)
-		r.keepJudgementOf(req.unmoved)
+		r.keepJudgementOf(req.unmoved, &in.History)
 	}
 	r.Time, r.StepPayload, r.Kind, r.OrderEvidence, r.RankOffset = j.Entry.Now, req.StepPayload, req.StepKind, req.OrderEvidence, req.rankOffset
 
@@ -115,8 +115,8 @@ type transitionVerdict struct {
 }
 
 // keepJudgementOf gives a replayed step the judgement and the origin with which it is stored, if it deviates for the same reason.
-// They have the grade and the acceptances of their own time. stored may be nil.
-func (r *transitionVerdict) keepJudgementOf(stored *Step) {
+// They have the grade and the acceptances of their own time. stored may be nil, and h is the history of the replay.
+func (r *transitionVerdict) keepJudgementOf(stored *Step, h *StepHistory) {
 	if stored == nil || r.Judgement == nil {
 		return
 	}
@@ -125,9 +125,18 @@ func (r *transitionVerdict) keepJudgementOf(stored *Step) {
 	if hasSameCause && was.GetReason() == is.Reason {
 		r.Verdict, r.Judgement = stored.Verdict, was
 	}
-	if r.Origin != nil && proto.Equal(r.Origin.Transition, stored.Origin.GetTransition()) && r.Origin.Seq == stored.Origin.Seq {
+	if r.Origin != nil && h.stillHas(stored.Origin) {
 		r.Origin = stored.Origin
 	}
+}
+
+// stillHas reports whether the step that an origin names has the same transition as it had, and deviates if it did. o may be nil.
+func (h *StepHistory) stillHas(o *typesv1.Origin) bool {
+	if o == nil || !h.Has(o.Seq) {
+		return false
+	}
+	st := h.At(o.Seq)
+	return *st.T == machine.TransitionOf(o.Transition) && (st.Verdict != typesv1.Verdict_VERDICT_OK || !o.Deviates)
 }
 
 // timeoutCheckResult is the result of checking a step against the transition timeout that ran before it.

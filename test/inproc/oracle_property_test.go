@@ -74,6 +74,10 @@ func TestOracleOfRareAcceptances(t *testing.T) {
 		490795081, // the next version specifies an accepted step, and is sealed
 		490794933, // an acceptance expires between two consequences of its step
 		117050169, // a step from before an acceptance is withdrawn after it has expired, and then another step deviates
+		40,        // a replay meets the consequence of a step that was accepted since
+		142,       // a replay meets a step whose acceptance has expired, after a cause that never came
+		277,       // a replay excuses the step between an origin and its consequence
+		301,       // a step is at fault if a later forbidden one is right
 	}
 	inBubble(t, func(t *testing.T) {
 		f := inProcess(t, "")

@@ -176,7 +176,12 @@ func (l *ledger) compareWithHistory(id string, r *client.StepResponse) {
 		return
 	}
 	s := l.histories[id][r.GetSeq()-1]
-	if r.GetConformance() != s.GetConformance() || r.GetExplanation() != s.GetExplanation() || r.GetState() != s.GetState() ||
+	explanation := s.GetExplanation()
+	if explanation == "" && len(s.GetPossibleDeviations()) > 0 { // a history has these words in fields of their own
+		d := s.GetPossibleDeviations()[0]
+		explanation = fmt.Sprintf("Possible deviation: %s. %s %s", d.GetTitle(), d.GetWhy(), d.GetRemedy())
+	}
+	if r.GetConformance() != s.GetConformance() || r.GetExplanation() != explanation || r.GetState() != s.GetState() ||
 		r.GetVerdict() != s.GetVerdict() || r.GetAllowed() != s.GetAllowed() || !proto.Equal(r.GetOrigin(), s.GetOrigin()) {
 		l.failf("%s: response and history differ\n%v\n%v", id, r, s)
 	}
@@ -199,7 +204,8 @@ func contradiction(r *client.StepResponse) string {
 	c, j := r.GetConformance(), r.GetJudgement()
 	// These specifications have no rules, and their steps no times. So a step is unchecked only if a missing one excuses it.
 	if !accuses(c) {
-		if (c == "unchecked") != slices.ContainsFunc(r.GetFindings(), isExcuse) {
+		isSuspect := strings.HasPrefix(r.GetExplanation(), "Possible deviation") // it is at fault if a later forbidden step is right
+		if (c == "unchecked") != (isSuspect || slices.ContainsFunc(r.GetFindings(), isExcuse)) {
 			return "findings"
 		}
 		c = "ok"
