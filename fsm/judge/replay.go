@@ -144,12 +144,12 @@ func (r *replayer) take(e *ownAndImpliedSeq) {
 }
 
 // plan appends to steps what the request behind st, the step seq, leads to in the state that the replay has reached. If the step was judged
-// in that state before, and nothing has excused it there, it keeps its transition.
+// in that state before, it keeps its transition.
 func (r *replayer) plan(steps []StepFromObservation, seq uint64, st *Step) ([]StepFromObservation, *refusal.Error) {
 	if r.judged.Has(seq) && r.judge.Entry.Level >= feature.UnmovedSteps {
 		old := r.judged.At(seq)
 		isUnmoved := *old.T == *st.T && old.Kind == st.Kind && old.T.From == r.in.State
-		if isUnmoved && old.Kind != StepSetAside && !old.Excused() {
+		if isUnmoved && old.hasOwnVerdict() {
 			return append(steps, StepFromObservation{T: *old.T, Kind: old.Kind, unmoved: old}), nil
 		}
 	}

@@ -140,6 +140,12 @@ func (st *Step) MissedTransitionTimeout() bool {
 // Excused reports whether the transition of a step is unchecked, because a missing step may explain it.
 func (st *Step) Excused() bool { return st.hasExcuse(false) }
 
+// hasOwnVerdict reports whether the verdict of the step is about its transition: it is not set aside, not excused, and no search for
+// another order has given up on it.
+func (st *Step) hasOwnVerdict() bool {
+	return st.Kind != StepSetAside && !st.Excused() && len(st.Extra.GetUndecided()) == 0
+}
+
 // hasExcuse reports whether a fault of the step is excused, so that the step has an unchecked finding in its place. If ofTimeout is set, it
 // asks about the timeout after the step, and otherwise about the step's transition.
 func (st *Step) hasExcuse(ofTimeout bool) bool {
