@@ -64,7 +64,7 @@ func (a *Amendment) amendSpec(name string, fresh *Spec, seen *discover.Discovery
 	if s.isUnknown {
 		s.proposed = &draftedSpec{Timeouts: map[string]string{}}
 	}
-	for _, stage := range []func() error{s.addMoves, s.addOpenings, s.addStays, s.amendTimeouts, s.amendRules, s.judge} {
+	for _, stage := range []func() error{s.addMoves, s.addOpenings, s.addOpenStays, s.addStays, s.amendTimeouts, s.amendRules, s.judge} {
 		if err := stage(); err != nil {
 			return nil, err
 		}
@@ -139,6 +139,20 @@ func (s *specAmendment) addOpenings() error {
 	return err
 }
 
+// addOpenStays is addOpenings for the values of a second status.
+func (s *specAmendment) addOpenStays() error {
+	for _, stay := range s.stays {
+		if !stay.OpensNewValue(s.was.Actions()) || !s.propose(stay.Action, false) {
+			continue
+		}
+		if err := s.file.AllowAnywhere([]string{stay.Action}, s.comment+": "+leftOpen+safetext.Visible(stay.Why)); err != nil {
+			return err
+		}
+		s.note(Added, "the ways %s", stay.Why)
+	}
+	return nil
+}
+
 // addStays allows the new actions of the mapping, but for openings.
 func (s *specAmendment) addStays() error {
 	var actions []string
@@ -160,9 +174,10 @@ func (s *specAmendment) addStays() error {
 	return s.file.AllowAnywhere(actions, s.comment)
 }
 
-// amendTimeouts adds time limits, and raises those that nobody has changed.
+// amendTimeouts adds time limits, and raises those that nobody has changed, also by a limit that the draft leaves out for an overdue row.
 func (s *specAmendment) amendTimeouts() error {
-	for _, r := range s.draft.Timeouts {
+	raises := slices.DeleteFunc(slices.Clone(s.draft.Others), func(r mine.Rule) bool { return s.was.Timeouts[r.State] == 0 })
+	for _, r := range slices.Concat(s.draft.Timeouts, raises) {
 		limit, _ := s.file.Timeout(r.State)
 		written := s.writtenTimeout(r.State)
 		if s.isUnknown && s.isOld(r.State) {

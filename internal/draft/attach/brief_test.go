@@ -14,6 +14,7 @@ func TestALimitFromAShortTimeHasAWarning(t *testing.T) {
 	for _, due := range []bool{false, true} {
 		for apart, warns := range map[time.Duration]bool{time.Second: true, time.Hour: false} {
 			database, watched := prints(apart, due)
+			database = withoutLastRow(database)
 			for id := 200; id < 208; id++ { // a few old rows are no evidence
 				age := time.Duration(id) * 24 * time.Hour
 				database += fmt.Sprintf("+ %d done %s %s %[3]s\n", id, ago(age), ago(age-time.Second))

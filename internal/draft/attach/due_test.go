@@ -278,13 +278,13 @@ func TestAStateThatRowsOnlyPassNeedsNoRowThatWasDue(t *testing.T) {
 	}
 }
 
-func TestOneStuckRowDoesNotExcuseItsState(t *testing.T) {
+func TestOneStuckRowIsNotTakenToWaitUntilItIsDue(t *testing.T) {
 	long.InGate(t)
 	t.Parallel()
 	database, s := visits(0)
 	database += fmt.Sprintf("+ 950 pending %s %[1]s %s", ago(5*time.Minute), ago(-24*time.Hour))
 	_, r := s.watch(t, database, time.Minute)
-	if got, _ := named(r.Specs[0].Timeouts, "timeout-pending"); got.Broken != 1 || got.Exceptions[0].ID != "visit-950" {
+	if got, _ := named(r.Specs[0].Others, "timeout-pending"); got.Broken != 1 || got.Exceptions[0].ID != "visit-950" {
 		t.Errorf("%s", r.Specs[0].Text)
 	}
 }

@@ -162,7 +162,7 @@ func TestATimeLimitForbidsNoWaitOfExistingRows(t *testing.T) {
 	for rows, want := range map[string]time.Duration{
 		"": time.Minute,
 		fmt.Sprintf("+ 900 done %s %s", ago(9*time.Hour), ago(8*time.Hour)): 2 * time.Hour,
-		"+ 900 " + waiting:                      time.Minute,
+		"+ 900 " + waiting:                      0,
 		"+ 900 " + waiting + "+ 901 " + waiting: 0,
 	} {
 		database := "builds: *id status:text created_at:time updated_at:time\n" + oldRows(300, "done @ @", 0, time.Second) + rows
@@ -216,7 +216,7 @@ func TestAnAmendmentNamesTheRowThatRaisesATimeout(t *testing.T) {
 	t.Parallel()
 	p := &project{T: t, dir: &Dir{Path: t.TempDir()}}
 	database, s := builds("updated_at")
-	_, r := s.watch(t, database, 2*time.Minute)
+	_, r := s.watch(t, withoutLastRow(database), 2*time.Minute)
 	p.must(p.dir.Replace(r, guess.Options{}))
 	earlier, err := p.dir.Earlier()
 	p.must(err)
@@ -245,4 +245,21 @@ func TestAnAmendmentOpensOnlyAStateThatNoWatchHasSeen(t *testing.T) {
 	if slices.Contains(gaps[0].Untimed, "completed") {
 		t.Errorf("a row may be stuck in %v", gaps[0].Untimed)
 	}
+}
+
+func TestAnAmendmentOpensANewValueOfASecondStatus(t *testing.T) {
+	long.InGate(t)
+	t.Parallel()
+	const rated = plainRide + " rate"
+	p := &project{T: t, app: rides(false), dir: &Dir{Path: t.TempDir()}}
+	p.attach(rated)
+	p.app.db.Watch(p.app.life(t, rated+" hide"))
+	for range 2 {
+		p.attach(rated)
+		if open := fmt.Sprint(p.result.Specs[0].Open()); !strings.Contains(open, "hidden") {
+			t.Errorf("open are %s:\n%s", open, p.result.Specs[0].Text)
+		}
+	}
+	p.expect(false, rated+" hide")
+	p.expect(true, rated+" unrate")
 }

@@ -50,7 +50,7 @@ func repairs(open int) string {
 }
 
 func TestAHistoryGivesATimeoutWithoutAWatch(t *testing.T) {
-	s := draftOf(t, repairs(1), "")
+	s := draftOf(t, repairs(0), "")
 	if len(s.Timeouts) != 1 {
 		t.Fatalf("the timeouts are %v: %v", s.Timeouts, s.Guard.Untimed)
 	}
@@ -58,8 +58,10 @@ func TestAHistoryGivesATimeoutWithoutAWatch(t *testing.T) {
 	if timeout.Timeout < 100*time.Minute || timeout.Timeout > 5*time.Hour {
 		t.Errorf("waits of up to 100 minutes give %s", timeout.Timeout)
 	}
-	if len(timeout.Exceptions) != 1 || timeout.Exceptions[0].ID != "repair-100" {
-		t.Errorf("the stuck rows are %v", timeout.Exceptions)
+	s = draftOf(t, repairs(1), "")
+	leftOut, _ := named(s.Others, "timeout-open")
+	if len(s.Timeouts) > 0 || !leftOut.HasException("repair-100") {
+		t.Errorf("with an overdue row:\n%s", s.Text)
 	}
 }
 
@@ -85,7 +87,7 @@ func TestWorkThatIsScheduledForLaterIsNotStuck(t *testing.T) {
 		watched += fmt.Sprintf("+mails %d queued %s %[2]s -\nmails %[1]d status=sent finished_at=%[2]s\n", id, ago(0))
 	}
 	s := draftOf(t, database, watched)
-	for _, rule := range s.Rules {
+	for _, rule := range s.Others {
 		if rule.Name != "leaves-queued" {
 			continue
 		}

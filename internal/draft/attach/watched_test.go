@@ -3,6 +3,7 @@ package attach
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/tables"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -112,7 +114,7 @@ func TestATimeThatSeveralStatesSetIsTheStampOfNone(t *testing.T) {
 	for _, stamp := range []string{"status_changed_at", "phase_timestamp", "moved_on"} {
 		database, s := builds(stamp)
 		_, r := s.watch(t, database, 2*time.Minute)
-		got, _ := named(r.Specs[0].Timeouts, "timeout-working")
+		got, _ := named(r.Specs[0].Others, "timeout-working")
 		if got.Timeout != 30*time.Minute || got.Waits.Median != 90*time.Second {
 			t.Fatalf("%s gives\n%s", stamp, r.Specs[0].Text)
 		}
@@ -210,11 +212,14 @@ func TestARuleThatWatchedInstancesBreakIsLeftOut(t *testing.T) {
 	}
 }
 
+// withoutLastRow takes the stuck row out of a database that ends with one.
+func withoutLastRow(database string) string { return database[:strings.LastIndex(database, "+")] }
+
 // amendedTimeout sets the timeout of working builds by hand, and returns what an amendment then says of it.
 func amendedTimeout(t *testing.T, database string, s *script, edited string) mine.Rule {
 	t.Helper()
 	p := &project{T: t, dir: &Dir{Path: t.TempDir()}}
-	_, r := s.watch(t, database, 2*time.Minute)
+	_, r := s.watch(t, withoutLastRow(database), 2*time.Minute)
 	p.must(p.dir.Replace(r, guess.Options{}))
 	p.edit(p.dir.Spec("build"), "working: 30m", edited)
 	earlier, err := p.dir.Earlier()
@@ -337,7 +342,7 @@ func TestStuckRowsAreNamedIfNoLimitFindsThem(t *testing.T) {
 		slow                   int
 		want                   []string
 	}{
-		"the limit finds it":          {"note_at", stuck + "-", "-", time.Second, 0, nil},
+		"it breaks the limit":         {"note_at", stuck + "-", "-", time.Second, 0, []string{"build-900"}},
 		"old rows took a long time":   {"note_at", stuck + "-", "-", 40 * time.Hour, 0, []string{"build-900"}},
 		"the limit is left out":       {"note_at", stuck + "-", "-", time.Second, 20, []string{"build-900"}},
 		"watched rows stay there too": {"note_at", stuck + "-", "-", 40 * time.Hour, 40, nil},
@@ -392,7 +397,7 @@ func TestAnUpdateDoesNotHideAStuckJob(t *testing.T) {
 		w, r := s.watch(t, database, 3*time.Minute)
 		draft := r.Specs[0]
 		for name, want := range map[string][]string{"leaves-scheduled": {"job-900", "job-902"}, "leaves-working": {"job-901"}} {
-			rule, _ := named(draft.Rules, name)
+			rule, _ := named(draft.Others, name)
 			var got []string
 			for _, e := range rule.Exceptions {
 				got = append(got, e.ID)
@@ -400,6 +405,13 @@ func TestAnUpdateDoesNotHideAStuckJob(t *testing.T) {
 			if slices.Sort(got); !slices.Equal(got, want) {
 				t.Errorf("without old rows: %t. %v break %s, want %v:\n%s", lacksOldRows, got, name, want, draft.Text)
 			}
+		}
+		for _, other := range draft.Others { // as a user does who takes the rows for stuck
+			draft.Spec.Rules = append(draft.Spec.Rules, other.Rule)
+		}
+		draft.Spec.Data = map[string]typesv1.DataType{}
+		for _, hint := range draft.Guard.Hints {
+			maps.Copy(draft.Spec.Data, hint.Fields)
 		}
 		if draft.Guard.UpdatesRenew != lacksOldRows || !lacksOldRows && flaggedUntil(t, w, r, w.End) != 3 {
 			t.Errorf("without old rows: %t. The mapping is\n%s", lacksOldRows, r.Mapping())
@@ -421,7 +433,7 @@ func TestAnUpdateDoesNotHideARowThatBreaksATimeout(t *testing.T) {
 				s.each(900, 1, after, "builds # updated_at=NOW")
 			}
 			_, r := s.watch(t, database, lasted)
-			if got, found := named(r.Specs[0].Timeouts, "timeout-working"); !found || got.Broken != want {
+			if got, found := named(slices.Concat(r.Specs[0].Timeouts, r.Specs[0].Others), "timeout-working"); !found || got.Broken != want {
 				t.Errorf("after %s, without old rows: %t. Want %d exceptions:\n%s", lasted, lacksOldRows, want, r.Specs[0].Text)
 			}
 		}

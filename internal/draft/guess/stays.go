@@ -1,6 +1,9 @@
 package guess
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/spexio/spex/internal/spec"
 )
 
@@ -13,6 +16,20 @@ type Stay struct {
 	IsMove bool
 	// Why says why the action is allowed although the watch has not seen it. It is empty for one that was seen.
 	Why string
+	// column and unseen are the status and its change, for an action with Why.
+	column *axis
+	unseen move
+}
+
+// OpensNewValue reports whether the action is left open, and leads from or to a value that none of some earlier actions names.
+func (s Stay) OpensNewValue(earlier []string) bool {
+	isNew := func(value string) bool {
+		return !slices.ContainsFunc(earlier, func(action string) bool {
+			change, isOfColumn := strings.CutPrefix(action, sideAction(s.column))
+			return isOfColumn && (strings.HasPrefix(change, value+sideWord) || strings.HasSuffix(change, sideWord+value))
+		})
+	}
+	return s.Why != "" && (isNew(s.unseen.from) || isNew(s.unseen.to))
 }
 
 // sideAction is that of a change of a status outside the state. The values follow it, with sideWord between them.
@@ -34,7 +51,7 @@ func (g *Guard) Stays() (stays []Stay) {
 		}
 		for _, o := range g.sideOpenings(a) {
 			if action := sideAction(a) + o.From + sideWord + o.To; spec.CheckAction("", action) == nil {
-				stays = append(stays, Stay{Action: action, Of: g.Node, IsMove: true, Why: o.Why})
+				stays = append(stays, Stay{Action: action, Of: g.Node, IsMove: true, Why: o.Why, column: a, unseen: move{o.From, o.To}})
 			}
 		}
 	}

@@ -71,12 +71,10 @@ func (a Advice) candidates(s *sample) (list []*candidate) {
 const faultsOneIn = 100
 
 // hintGrade is the one check that every rule and time limit of a caller has to pass. None may forbid what existing rows show, since a
-// rare way looks like a fault. One row that is still stuck shows no way.
+// rare way looks like a fault.
 func (c *candidate) hintGrade() grade {
 	fitsWatch := c.brokenInWatch*faultsOneIn <= c.watched
-	existing := c.Broken - c.brokenInWatch
-	isTimeLimit := c.Require == ""
-	fitsExisting := existing == 0 || isTimeLimit && existing == 1
+	fitsExisting := c.Broken == c.brokenInWatch
 	switch {
 	case fitsWatch && fitsExisting && c.Support >= c.hint.Needs:
 		return holds

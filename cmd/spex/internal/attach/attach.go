@@ -93,7 +93,7 @@ Django's content types has their ids, so attach again for a database with other 
 
 A state gets a time limit once 30 waits in it have ended, unless many rows rest there. The
 limit is twice the longest usual wait, at least a minute, and allows for the slowest old row. It
-is left out if more than one existing row is overdue. An old row may show only how long
+is left out if an existing row is overdue. An old row may show only how long
 several states took together. If a column says when work is due, the limit counts from then,
 unless the state is named like running, or rows wait for that time only in other states.
 
