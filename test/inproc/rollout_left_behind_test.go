@@ -295,6 +295,28 @@ func TestFinishedInstancesThatWouldTimeOutAreListedIfTheyDiffer(t *testing.T) {
 	}
 }
 
+func TestFinishedInstancesDoNotTimeOutByALaterFile(t *testing.T) {
+	long.InGate(t)
+	for name, later := range map[string]bookings{
+		"the transition timeout": booking.closing(),
+		"a timeout of the state": booking.allowing("[done, close, closed]") + "timeouts: {done: 1m}\n",
+		"with a rollout":         booking.closing().withoutRefunds(),
+	} {
+		atTheAgency(t, name, func(a agency) {
+			a.apply(booking.allowing("[done, close, closed]"), byCommand)
+			a.takes("over", "refund 5")
+			a.takes("stuck", "init", "pay 100", "ship", "deliver")
+			a.apply(later, byCommand)
+			a.finish()
+			time.Sleep(5 * time.Minute)
+			a.finds("over", "!overdue")
+			a.finds("stuck", "overdue")
+			a.lists("older_version cannot_move")
+			a.takes("over", "close")
+		})
+	}
+}
+
 func TestARenamedActionKeepsItsRuleChecked(t *testing.T) {
 	long.InGate(t)
 	atTheAgency(t, "totals", func(a agency) {

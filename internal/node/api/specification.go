@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
+	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -34,6 +35,15 @@ func CheckFeatures(c catalog.Cluster, s *typesv1.Specification) error {
 // release would lose them. The error says where the first one is.
 func CheckKnown(s *typesv1.Specification) error {
 	return checkKnown(fmt.Sprintf("the specification %.*q", spec.MaxSpecNameBytes, s.GetName()), s)
+}
+
+// ReopenedStates returns the states that were terminal in a version of the specification with the given key, and were not in the next.
+func ReopenedStates(c *catalog.Catalog, key machine.SpecKey) rollout.Reopened {
+	reopened, versions := rollout.Reopened{}, c.Versions(key.Namespace, key.Name)
+	for i := 1; i < len(versions); i++ {
+		reopened.Add(versions[i].Definition, versions[i-1].Definition, versions[i-1].AppliedAt)
+	}
+	return reopened
 }
 
 // ChooseModel returns the definition to store for the compiled request s, which may be nil. before is the newest version, and is empty if

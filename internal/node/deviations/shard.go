@@ -398,7 +398,7 @@ func (r reader) countInstances(catalog *catalog.Catalog, states []fsm.StateCount
 		}
 		own, known := catalog.Spec(s.Spec.Namespace, s.Spec.Name, s.Spec.Version)
 		if newest, _ := catalog.Spec(s.Spec.Namespace, s.Spec.Name, 0); known && newest.Key != own.Key && behind[s.Spec] == nil {
-			behind[s.Spec] = triage.OlderParts(own.Definition, newest.Definition)
+			behind[s.Spec] = triage.OlderParts(own.Definition, newest.Definition, api.ReopenedStates(catalog, newest.Key))
 			exposed[s.Spec] = rollout.Exposed(own.Definition, newest.Definition)
 		}
 		if exposed[s.Spec] != nil && exposed[s.Spec](s.State) {

@@ -38,6 +38,8 @@ type move struct {
 	uncounted bool
 	// lazy has the rollout versions with instances in a state that the target lacks, if these may move as soon as they have left it.
 	lazy []uint64
+	// reopened has the states in which instances may have finished under an earlier version.
+	reopened rollout.Reopened
 }
 
 // planMove selects the instances that move from some versions to target. Those that target would prune at once stay, unless prune is set.
@@ -51,14 +53,14 @@ func (n *Service) planMove(ctx context.Context, versions history, target *typesv
 	defer cancel()
 	var err error
 	m.counts, err = n.countStates(counting, m.to)
-	m.uncounted = err != nil
+	m.uncounted, m.reopened = err != nil, api.ReopenedStates(n.Catalog, m.to)
 	table := lookup.New(target)
 	for _, v := range others {
 		inUse := slices.ContainsFunc(m.counts, func(c *spexv1.StateCount) bool { return c.SpecVersion == v.Key.Version })
 		if !inUse && !m.uncounted && v.Key != versions[0].Key {
 			continue
 		}
-		waits, ok := rollout.Movable(v.Definition, target)
+		waits, ok := rollout.Movable(v.Definition, target, m.reopened)
 		if !ok {
 			continue
 		}
@@ -69,6 +71,8 @@ func (n *Service) planMove(ctx context.Context, versions history, target *typesv
 		var held []string
 		for _, w := range waits {
 			switch {
+			case !w.BeganBefore.IsZero():
+				term += fmt.Sprintf(" && (state != %q || created >= timestamp(%q))", w.State, w.BeganBefore.UTC().Format(time.RFC3339Nano))
 			case w.Limit == 0:
 				held = append(held, w.State)
 			case w.Timed:
@@ -178,7 +182,7 @@ func (m *move) leavesExposed(versions history, target *typesv1.Specification) bo
 		if len(counts) == 0 {
 			continue
 		}
-		stuck, exposed := rollout.Stuck(v.Definition, target), rollout.Exposed(v.Definition, target)
+		stuck, exposed := rollout.Stuck(v.Definition, target, m.reopened), rollout.Exposed(v.Definition, target)
 		if slices.ContainsFunc(counts, func(c *spexv1.StateCount) bool { return stuck(c.State) && exposed(c.State) }) {
 			return true
 		}

@@ -79,11 +79,11 @@ const maxNamedStates = 10
 
 // OlderParts returns a function that gives the internal parts for some instances of the version own that are in one state: one if newest
 // could judge them in another way, and else none.
-func OlderParts(own, newest *typesv1.Specification) func(state string, instances uint64) []*spexv1.BlindSpot {
+func OlderParts(own, newest *typesv1.Specification, reopened rollout.Reopened) func(state string, instances uint64) []*spexv1.BlindSpot {
 	differs, stuck := misses(own, newest), func(string) bool { return false }
 	if lookup.Judges(own) && lookup.Judges(newest) {
-		if stuck = rollout.Stuck(own, newest); own.GetRollout() != nil {
-			differs = rollout.Differs(own, newest)
+		if stuck = rollout.Stuck(own, newest, reopened); own.GetRollout() != nil {
+			differs = rollout.Differs(own, newest, reopened)
 		} else {
 			missed, exposed := differs, rollout.Exposed(own, newest)
 			differs = func(state string) bool { return missed(state) || exposed(state) }

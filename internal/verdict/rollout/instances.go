@@ -110,10 +110,29 @@ func Needed(from, to *typesv1.Specification) bool {
 	return slices.ContainsFunc(old.states, func(state string) bool { return timesOutFinished(old, next, state) })
 }
 
+// goesOn reports whether next goes on from a state in which the instances of old have finished.
+func goesOn(old, next *indexedVersion, state string) bool {
+	isTerminal := old.table.HasState(state) && old.table.Final(state)
+	return isTerminal && next.table.HasState(state) && !next.table.Final(state)
+}
+
 // timesOutFinished reports whether next goes on from a state in which the instances of old have finished, and has them time out there.
 func timesOutFinished(old, next *indexedVersion, state string) bool {
-	goesOn := old.table.HasState(state) && old.table.Final(state) && next.table.HasState(state) && !next.table.Final(state)
-	return goesOn && next.timeoutIn(state).stricter(old.timeoutIn(state))
+	return goesOn(old, next, state) && next.timeoutIn(state).stricter(old.timeoutIn(state))
+}
+
+// Reopened has the states that were terminal in some version of a specification, each with the time at which a version last went on from
+// it. An instance that began before that time may have finished there.
+type Reopened map[string]time.Time
+
+// Add takes the version next, which replaced old at the given time.
+func (r Reopened) Add(old, next *typesv1.Specification, at time.Time) {
+	from, to := newIndexedVersion(old), newIndexedVersion(next)
+	for _, state := range from.states {
+		if goesOn(from, to, state) && at.After(r[state]) {
+			r[state] = at
+		}
+	}
 }
 
 // A Wait holds instances in a state back from a move: those whose last step is at least Limit old. A Limit of 0 holds all.
@@ -122,11 +141,13 @@ type Wait struct {
 	Limit time.Duration
 	// Timed also holds those with event times, since a step of the old code may still be on its way to meet a deadline.
 	Timed bool
+	// BeganBefore, unless it is zero, takes the place of Limit: it holds those that began before this time.
+	BeganBefore time.Time
 }
 
 // Movable says which instances may move from the compiled version own to target, without being accused of what their code was allowed
 // to do. If ok is false, none may move. Otherwise all may, but for those that wait. It disregards the retention.
-func Movable(own, target *typesv1.Specification) (waits []Wait, ok bool) {
+func Movable(own, target *typesv1.Specification, reopened Reopened) (waits []Wait, ok bool) {
 	from, to := newIndexedVersion(own), newIndexedVersion(target)
 	oldCode, leaves, enters := from, own.GetRollout() != nil, target.GetRollout() != nil
 	isEnd := false
@@ -168,15 +189,20 @@ func Movable(own, target *typesv1.Specification) (waits []Wait, ok bool) {
 		}
 	}
 	for _, state := range to.states {
-		switch timeout := to.timeoutIn(state); {
-		case !from.table.HasState(state) || !timeout.stricter(from.timeoutIn(state)):
+		timeout := to.timeoutIn(state)
+		isStricter := from.table.HasState(state) && timeout.stricter(from.timeoutIn(state))
+		if isStricter && !reopened[state].IsZero() && from.timeoutIn(state).after == forever {
+			waits = append(waits, Wait{State: state, BeganBefore: reopened[state]})
+		}
+		switch {
+		case !isStricter:
 		case timesOutFinished(oldCode, to, state):
 			wait(state, 0)
 		case leaves || enters:
 			wait(state, timeout.after)
 		}
 		if limit, ok := limits[state]; ok {
-			waits = append(waits, Wait{state, limit, timed[state]})
+			waits = append(waits, Wait{State: state, Limit: limit, Timed: timed[state]})
 		}
 	}
 	return waits, true
@@ -290,8 +316,8 @@ func OldWay(bridge, to *typesv1.Specification) (old []spec.Transition) {
 
 // Stuck returns a function that reports whether applying newest may leave instances of own in a state where they are, since newest lacks
 // the state or could accuse them of what their code was allowed to do.
-func Stuck(own, newest *typesv1.Specification) func(state string) bool {
-	waits, ok := Movable(own, newest)
+func Stuck(own, newest *typesv1.Specification, reopened Reopened) func(state string) bool {
+	waits, ok := Movable(own, newest, reopened)
 	table := lookup.New(newest)
 	return func(state string) bool {
 		return !ok || !table.HasState(state) || slices.ContainsFunc(waits, func(w Wait) bool { return w.State == state })
@@ -300,7 +326,7 @@ func Stuck(own, newest *typesv1.Specification) func(state string) bool {
 
 // Differs returns a function that reports whether newest could judge an instance of the rollout version own, in a state, in another way
 // than own does before the instance moves by itself.
-func Differs(own, newest *typesv1.Specification) func(state string) bool {
+func Differs(own, newest *typesv1.Specification, reopened Reopened) func(state string) bool {
 	from, to, _ := Ends(own) // an end that cannot be read is empty
 	old, both, next := newIndexedVersion(from), newIndexedVersion(own), newIndexedVersion(newest)
 	steps := slices.DeleteFunc(next.stricterSteps(both), func(state string) bool { return !next.table.HasState(state) })
@@ -310,7 +336,7 @@ func Differs(own, newest *typesv1.Specification) func(state string) bool {
 	if !proto.Equal(newest, from) && !proto.Equal(newest, to) { // own allows what its ends allow
 		exposed = next.before(slices.Concat(both.stricterSteps(next), both.stricterTimeouts(next)))
 	}
-	waits, movable := Movable(own, newest)
+	waits, movable := Movable(own, newest, reopened)
 	follows, pruned, ruled := movable && len(waits) == 0, prunedSooner(both, next), next.actionsOfRulesNotIn(both)
 	return func(state string) bool {
 		if next.table.HasState(state) {
