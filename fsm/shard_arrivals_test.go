@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"testing"
+	"time"
 
 	"github.com/spexio/spex/internal/feature"
 )
@@ -52,10 +53,15 @@ func TestATimeInTheFutureProvesNoOrder(t *testing.T) {
 
 func TestATimeInTheFutureMayMeetADeadline(t *testing.T) {
 	const overdue = "begin; pay t=5s v=2; lend t=8s v=3; wait; "
+	due := base.Add(time.Hour).Format(time.RFC3339)
 	playRentals(t, feature.FutureTimes, []rentalCase{
 		{"the timers were first", "rental", overdue + "return t=9h", "(order) (time)", "back (time)"},
 		{"another step was first", "rental", overdue + "insure t=3h; return t=9h", "(order) (time)", "back (time)"},
 		{"versions prove the delay", "rental", overdue + "insure t=3h v=4; return t=9h v=5", "back (time)", "back (time)"},
+		{"the opening step is dated ahead too", "rental", "begin; pay t=5s; lend t=3h; return t=9h by=b", "(order) (time)", "back (time)"},
+		{"only the opening step is", "rental", "begin; pay t=5s; lend t=3h; wait", "back (time)", ""},
+		{"a rule does not read it", "depot", "begin; bill t=3h data=due:" + due + "; minutes_later; tick; settle t=15m", "(time)", "due (time)"},
+		{"a rule reads a true time", "depot", "begin; bill t=9m data=due:" + due + "; wait", "due", "due"},
 		{"versions prove no delay", "rental", overdue + "insure t=9s v=4; return t=9h v=5", "(order) (time)", "back (time)"},
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/reports"
@@ -484,7 +485,7 @@ func TestDeadlinesGoByEventTimes(t *testing.T) {
 		{name: "a time before its cause that arrives in time", closed: -month, arrives: minute, impossible: true},
 		{name: "clocks that differ a little", closed: -30 * time.Second, arrives: time.Hour, passes: true, want: "reported withdrawn"},
 		{name: "a fast clock that closes", closed: time.Hour, arrives: minute, impossible: true},
-		{name: "one fast clock for both, late", opened: time.Hour, closed: time.Hour + 6*minute, want: "reported", impossible: true},
+		{name: "two fast clocks prove no delay", opened: time.Hour, closed: time.Hour + 6*minute, impossible: true},
 		{name: "one fast clock for both, in time", opened: time.Hour, closed: time.Hour + minute, impossible: true},
 		{name: "a fast clock that opens gains no time", opened: time.Hour, closed: 6 * minute, arrives: 6 * minute, passes: true, want: "reported", impossible: true},
 	} {
@@ -507,6 +508,14 @@ func TestDeadlinesGoByEventTimes(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The instance has not left its state in any allowed way, so it owes the step all the same.
+func TestAForbiddenStepThatKeepsTheStateEndsNoTimeout(t *testing.T) {
+	playRentals(t, feature.OnlyAhead, []rentalCase{
+		{"no allowed step follows", "depot", "begin; pack t=5s; pay t=10s; wait", "pay soon timeout", ""},
+		{"an allowed step follows", "depot", "begin; pack t=5s; pay t=10s; ship t=20s; wait", "pay", ""},
+	})
 }
 
 func TestDeadlinesPassBehindEveryWatermark(t *testing.T) {

@@ -247,6 +247,9 @@ func (r *rule) whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 		}
 		return fmt.Sprintf("%s has no %q.", place, f.Field)
 	case malformed:
+		if f.Field == "event_time" && f.Text == "" {
+			return fmt.Sprintf("step %d is dated in the future. Check the clock and the time zone of its sender.", f.FieldSeq)
+		}
 		return fmt.Sprintf("%q of %s is %q.%s", f.Field, place, f.Text, howToWrite[form])
 	case overflow:
 		if slices.ContainsFunc(Instructions(r.GetProgram()), func(in *typesv1.Instruction) bool { return in.Op == "*" }) {

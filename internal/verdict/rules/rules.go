@@ -262,13 +262,17 @@ type Step struct {
 // time returns the event time of the step, or else the time of its arrival.
 func (st *Step) time() int64 { return cmp.Or(st.EventTime, st.Arrived) }
 
-// timeValue returns the time of the step as an operand. It is unknown for a step of a backfill or a source that has no event time.
+// timeValue returns the time of the step as an operand. It is unknown for a step of a backfill or a source that has no event time,
+// and for a step that is dated in the future.
 func (st *Step) timeValue() value {
 	if st.ofBackfill && st.EventTime == 0 {
 		return value{unknown: &unknownReason{reason: noBackfillTime, field: st.Action}}
 	}
 	if st.Undated {
 		return value{unknown: &unknownReason{reason: missing, field: "event_time", seq: st.Seq}}
+	}
+	if st.Earliest != 0 {
+		return value{unknown: &unknownReason{reason: malformed, field: "event_time", seq: st.Seq}}
 	}
 	return value{n: numberOf(st.time())}
 }

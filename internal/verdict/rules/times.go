@@ -73,9 +73,9 @@ func (st *Step) Meets(d *statev1.RuleDeadline, eventClock bool) (met, impossible
 }
 
 // MayMeet reports whether the step is dated in the future, and so may have happened in time for d, whenever it has arrived. If the step
-// that opened d is dated so too, both may have one clock, and their times decide.
+// that opened d is dated so too, they may have two wrong clocks.
 func (st *Step) MayMeet(d *statev1.RuleDeadline) bool {
-	return st.Earliest != 0 && st.Earliest <= d.Due && !wasOpenedAhead(d)
+	return st.Earliest != 0 && st.Earliest <= d.Due
 }
 
 // wasOpenedAhead reports whether the step that opened a deadline was dated ahead of its arrival, so that Due counts from the arrival.
