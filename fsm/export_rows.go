@@ -7,6 +7,7 @@ import (
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -23,7 +24,7 @@ func (p *stepPipeline) isExportRow() bool {
 func (p *stepPipeline) takeExportRow(req *judge.StepRequest) machine.Result {
 	p.recordMissingBeforeRow(req)
 	quietUntil := req.QuietUntil
-	isTied := p.cmd.GetExportRow().GetTieSize() > 0 && p.judge.LooksUp(p.version)
+	isTied := p.cmd.GetExportRow().GetTieSize() > 0
 	if isTied { // the order is settled before deadlines pass
 		req.OrderEvidence, req.QuietUntil = judge.EvidenceOfRow(p.cmd, p.in.Seq+1), 0
 	}
@@ -32,7 +33,9 @@ func (p *stepPipeline) takeExportRow(req *judge.StepRequest) machine.Result {
 		return p.acknowledge(&judged, nil, req)
 	}
 	var withdrawn []uint64
-	if judged.seq == 0 {
+	if !p.judge.LooksUp(p.version) {
+		p.doubtLearnedTies()
+	} else if judged.seq == 0 {
 		judged, withdrawn = p.keepRepeatedRow(req)
 	} else if judged.orderWasUnproved || p.in.HasFindings() {
 		withdrawn = p.shard.reorderTies(p.rec, judge.OrderSearchTrigger{}, 0)
@@ -42,6 +45,14 @@ func (p *stepPipeline) takeExportRow(req *judge.StepRequest) machine.Result {
 		p.shard.expireRulesAt(p.rec, quietUntil)
 	}
 	return p.acknowledge(&judged, withdrawn, req)
+}
+
+// doubtLearnedTies takes the place of a search for a learned model, which judges no step again.
+func (p *stepPipeline) doubtLearnedTies() {
+	seqs := judge.FaultExcuser{Judge: p.judge, Version: p.version, In: p.in}.RowsThatTiesExplain()
+	if len(seqs) > 0 {
+		p.shard.missingSteps().addDoubt(p.rec, doubtEntry(p.in, missingstep.EqualTimes, seqs))
+	}
 }
 
 // recordMissingBeforeRow gives the instance an entry for the steps that the export lacks before a row, unless it has that entry.

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -17,12 +18,15 @@ import (
 
 // Ids clash if order 17 exists and invoice 17 begins. The shard refuses the invoice, but its service goes on to report steps of "17". So
 // the order keeps the refused beginning among its missing steps, with the specification of the invoice, its rival. From then on, a step
-// that may be the invoice's is not judged. It may also be the order's, so it is a missing step there.
+// that may be the invoice's is not judged. It may also be the order's, so it is a missing step there. Such a step may have
+// overtaken the beginning, and is then stored in the order, where it proves nothing.
 
 // recordClash notes in the live instance of rec that an instance of the version rival could not begin under its identifier. writable has
-// the only specifications that the sender may write, and refused is the catalog's reason for allowing no instance of the rival, if any. It
-// returns an error if the rival must be installed first, which tells its actions.
-func (m missingStepRecorder) recordClash(rec *judge.InstanceRecord, rival machine.SpecKey, writable machine.SpecScope, refused string) *refusal.Error {
+// the only specifications that the sender may write, and refused is the catalog's reason for allowing no instance of the rival, if any.
+// began is the event time of the beginning, or 0. It returns an error if the rival must be installed first, which tells its actions.
+func (m missingStepRecorder) recordClash(
+	rec *judge.InstanceRecord, rival machine.SpecKey, writable machine.SpecScope, refused string, began int64,
+) *refusal.Error {
 	in := rec.Live
 	if !m.active() || m.entry.Level < feature.IDClashes || refused != "" {
 		return nil
@@ -30,9 +34,11 @@ func (m missingStepRecorder) recordClash(rec *judge.InstanceRecord, rival machin
 	if rival.Name == in.Spec.Name || !writable.Has(in.Spec.Name) || slices.Contains(rivalsOf(in), rival.Name) {
 		return nil
 	}
-	if _, err := m.shard.versionForNewInstance(rival, ""); err != nil {
+	version, err := m.shard.versionForNewInstance(rival, "")
+	if err != nil {
 		return err
 	}
+	m.doubtStepsOfRival(rec, version, min(cmp.Or(began, m.entry.Now), m.entry.Now))
 	in.Missing = in.Missing.With(&statev1.MissingStep{
 		Reason: missingstep.IDClash, Actions: []string{spec.Initialisation}, Specs: []string{strings.Clone(rival.Name)},
 		From: m.entry.Now, Until: m.entry.Now, Seq: in.Seq, Steps: 1,
@@ -40,6 +46,29 @@ func (m missingStepRecorder) recordClash(rec *judge.InstanceRecord, rival machin
 	m.mergeIfTooMany(m.judge.Spec(in.Spec), in)
 	m.shard.storeRecord(rec)
 	return nil
+}
+
+// doubtStepsOfRival looks for stored steps that may belong to an instance of the version rival, which began at the given time. The instance
+// of rec may be in the state before them, and may still take them itself.
+func (m missingStepRecorder) doubtStepsOfRival(rec *judge.InstanceRecord, rival *judge.SpecVersionState, began int64) {
+	in, own := rec.Live, m.judge.Spec(rec.Live.Spec)
+	seqs := slices.DeleteFunc(in.History.UpTo(in.Latest(), in.History.Len()), func(seq uint64) bool {
+		st := in.History.At(seq)
+		isEarlier := seq == 1 || st.TimelineStep(seq, 0).NotAfter < began-own.TimeSettings.Tolerance
+		return isEarlier || st.HasFlag(judge.FromSource) || !mayHaveStep(rival, &statev1.Step{Action: st.T.Action})
+	})
+	if len(seqs) == 0 {
+		return
+	}
+	entry := doubtEntry(in, missingstep.IDClash, seqs)
+	for _, undone := range entry.Undone.Commit.Steps {
+		t := in.History.At(undone.Seq).T
+		undone.Action = t.Action
+		if t.From != t.To && !slices.Contains(entry.Undone.BackTo, t.From) {
+			entry.Undone.BackTo = append(entry.Undone.BackTo, t.From)
+		}
+	}
+	m.addDoubt(rec, entry)
 }
 
 // recordObservedClash is recordClash for an observation that names another specification. Only after a beginning may steps follow that
@@ -50,7 +79,7 @@ func (m missingStepRecorder) recordObservedClash(rec *judge.InstanceRecord, c *s
 		return nil
 	}
 	rival := machine.SpecKey{Namespace: rec.Key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}
-	return m.recordClash(rec, rival, c.GetSpecs(), o.GetRefused())
+	return m.recordClash(rec, rival, c.GetSpecs(), o.GetRefused(), c.GetEventTime())
 }
 
 // rivalsOf returns the specifications whose instances could not begin because in has their identifier.

@@ -298,14 +298,14 @@ type MissingStep struct {
 // lost in a failover, which LostCommits lists.
 func (v *InstanceView) MissingSteps() (list []MissingStep) {
 	for _, m := range v.missing {
-		if m.Undone != nil { // stands for commits that a database has lost; see LostCommits
+		if m.Undone != nil && m.Reason == missingstep.LostCommit { // stands for commits that a database has lost; see LostCommits
 			continue
 		}
 		one := MissingStep{Reason: missingstep.LegacyReason(m.Reason), Skipped: m.Reason == missingstep.Skipped, EventTime: judge.EventTime(m.EventTime)}
 		if m.Reason == missingstep.Cause { // a cause that never came: its stored time is that of the step that waited for it
 			one.EventTime = time.Time{}
 		}
-		if len(m.Actions) == 1 {
+		if len(m.Actions) == 1 && missingstep.NamesAction(m) {
 			one.Action = m.Actions[0]
 		}
 		list = append(list, one)
@@ -317,7 +317,9 @@ func (v *InstanceView) MissingSteps() (list []MissingStep) {
 // oldest first. The caller must not change the messages.
 func (v *InstanceView) LostCommits() (list []*typesv1.LostCommit) {
 	for _, m := range v.missing.Undoing() {
-		list = append(list, m.Undone.Commit)
+		if m.Reason == missingstep.LostCommit {
+			list = append(list, m.Undone.Commit)
+		}
 	}
 	for _, st := range v.held.all() {
 		if loss := st.cmd.GetObservation().GetUndoneBy(); loss != nil {

@@ -45,6 +45,28 @@ func TestAGuessedOrderProvesNothingInALearnedModel(t *testing.T) {
 	})
 }
 
+func TestEqualTimesOfAnExportProveNoOrderInALearnedModel(t *testing.T) {
+	const doubted, tie, paid = "(lacks) (excused)", " t=10s tie=2 of=2", "begin; pay t=5s tie=2 of=1; "
+	const later = " t=10s tie=3 of=2"
+	for _, file := range []string{"sealed", "rental_learned"} {
+		t.Run(file, func(t *testing.T) {
+			playRentals(t, feature.ExportRows, []rentalCase{
+				{"the other order fits", file, "begin; close>closed" + tie + "; pay>paid" + tie, doubted, ""},
+				{"a row after the tie", file, "begin; lend>lent" + tie + "; pay>paid" + tie + "; return>paid t=20s tie=4 of=1", doubted, ""},
+				{"a rule", file, "begin; credit n=5" + tie + "; charge n=5" + tie, doubted, ""},
+				{"a correct tie", file, "begin; pay" + tie + "; close" + tie, "", ""},
+				{"wrong in either order", file, paid + "lend" + later + "; close>closed" + later, "close", ""},
+				{"a rule in either order", file, "begin; insure" + tie + "; insure" + tie, "once", ""},
+				{"a fault after the tie", file, "begin; charge n=1" + tie + "; pay" + tie + "; pay>paid t=20s tie=4 of=1", "pay", ""},
+			})
+		})
+	}
+	playRentals(t, feature.ExportRows, []rentalCase{{
+		"a fault after a doubted tie", "sealed",
+		"begin; lend>lent" + tie + "; pay>paid" + tie + "; judge; pay>paid t=20s tie=4 of=1", "pay " + doubted, "",
+	}})
+}
+
 // Each step has a thread of its own, and its clock is read up to 90 ms after its commit. Steps overtake each other on their way.
 func TestALearnedModelAccusesNoRace(t *testing.T) {
 	dice := rand.New(rand.NewPCG(seed.First(), 2))

@@ -97,7 +97,8 @@ func isRetake(in *judge.Instance, c *statev1.Step, first requests.Request) bool 
 	isFirst := func(st *typesv1.UndoneStep) bool { return st.Seq == first.Seq }
 	return slices.ContainsFunc(in.Missing.Undoing(), func(m *statev1.MissingStep) bool {
 		lost := m.Undone.Commit
-		return int64(deliveryOf(c, 0).Round) > lost.Time.AsTime().UnixMilli() && slices.ContainsFunc(lost.Steps, isFirst)
+		isLater := int64(deliveryOf(c, 0).Round) > lost.Time.AsTime().UnixMilli()
+		return m.Reason == missingstep.LostCommit && isLater && slices.ContainsFunc(lost.Steps, isFirst)
 	})
 }
 

@@ -168,7 +168,7 @@ func (s *Shard) applyInit(c *statev1.InitInstance) machine.Result {
 				return res
 			}
 			rival := machine.SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}
-			if err := s.missingSteps().recordClash(rec, rival, c.GetSpecs(), c.GetRefused()); err != nil {
+			if err := s.missingSteps().recordClash(rec, rival, c.GetSpecs(), c.GetRefused(), c.GetEventTime()); err != nil {
 				return machine.Result{Err: err}
 			}
 			return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,

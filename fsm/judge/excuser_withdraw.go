@@ -39,6 +39,9 @@ func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep)
 			if !x.transitionMayDeviate(seq) || !reached && in.Missing.AnyMerged() {
 				c.To = nil
 			}
+			if !c.Explains() && missingstep.Doubts(m, seq) && x.transitionMayDeviate(seq) {
+				c.To = []string{h.At(seq).T.To}
+			}
 			if c.Explains() {
 				x.withdrawStep(w, seq)
 			}
@@ -94,7 +97,7 @@ func (x FaultExcuser) withdrawStep(w *findingWithdrawal, seq uint64) {
 func (x FaultExcuser) withdrawBroken(w *findingWithdrawal, seq uint64, m *statev1.MissingStep) {
 	h := &x.In.History
 	for _, f := range h.At(seq).Findings.List() {
-		if f.Kind != rules.Broken || !x.explainsFinding(w.versionOf(f), f, seq, m) {
+		if f.Kind != rules.Broken || !missingstep.Doubts(m, seq) && !x.explainsFinding(w.versionOf(f), f, seq, m) {
 			continue
 		}
 		w.takeBackFinding(f, false)

@@ -116,19 +116,26 @@ func (r actionRun) violationsWith(overtaken int, more ...string) int {
 func (r actionRun) violations(actions []string) (n int) {
 	at := r.start
 	for _, action := range actions {
-		switch action {
-		case anySteps:
-			at = r.frontiers.Anywhere()
-		case furtherSteps:
-			at = r.ahead(at)
-		default:
-			at = r.frontiers.Step(at, action)
-		}
-		if at.Violation() == model.Forbidden {
-			at, n = r.frontiers.Anywhere(), n+1
-		}
+		next, violations := r.after(at, action)
+		at, n = next, n+violations
 	}
 	return n
+}
+
+// after returns where an action leads from a frontier, and 1 if it is forbidden there.
+func (r actionRun) after(at model.Frontier, action string) (_ model.Frontier, violations int) {
+	switch action {
+	case anySteps:
+		at = r.frontiers.Anywhere()
+	case furtherSteps:
+		at = r.ahead(at)
+	default:
+		at = r.frontiers.Step(at, action)
+	}
+	if at.Violation() == model.Forbidden {
+		return r.frontiers.Anywhere(), 1
+	}
+	return at, 0
 }
 
 // ahead returns a frontier with the nodes of f, and all that any steps lead to from there.
@@ -145,4 +152,83 @@ func (r actionRun) ahead(f model.Frontier) model.Frontier {
 	slices.Sort(nodes)
 	nodes = slices.Compact(nodes)
 	return model.Frontier{Strict: nodes, Weak: nodes}
+}
+
+// RowsThatTiesExplain returns the last rows of an export, those of one tie, if that tie is complete and has a fault which another order of
+// the recent ties may avoid. A row with a time of its own is a tie of one. The version must have a learned model.
+func (x FaultExcuser) RowsThatTiesExplain() (seqs []uint64) {
+	in := x.In
+	last := in.History.At(in.Seq)
+	first := max(last.Extra.GetMajor(), in.History.First)
+	if x.Version.Frontiers == nil || !last.isExported() || in.Seq+1 < last.Extra.GetMajor()+last.Extra.GetMinor() {
+		return nil
+	}
+	for seq := first; seq <= in.Seq; seq++ {
+		seqs = append(seqs, seq)
+	}
+	if !slices.ContainsFunc(seqs, func(seq uint64) bool { return x.transitionMayDeviate(seq) || in.History.At(seq).Broken() }) {
+		return nil
+	}
+	run := x.Version.recentRun(in)
+	own := max(len(run.actions)-len(seqs), 0)
+	// The earlier rows may have faults in every order.
+	earlier, unavoidable := in.tiedRun(run, 0, own), 0
+	for !earlier.fits(run.start, 0, unavoidable, false) {
+		unavoidable++
+	}
+	// If the actions alone are right, a state or a rule is at fault, which only another order of this tie may change.
+	tiedFrom := 0
+	if run.violations(run.actions) == unavoidable {
+		tiedFrom = own
+	}
+	if !in.tiedRun(run, tiedFrom, len(run.actions)).fits(run.start, 0, unavoidable, true) {
+		return nil
+	}
+	return seqs
+}
+
+// maxTiedSteps bounds the steps that one tiedRun tries. Beyond it, some order is assumed to fit.
+const maxTiedSteps = 20_000
+
+// tiedRun is an actionRun in which the actions of each tie may have any order.
+type tiedRun struct {
+	actionRun
+	// tieEnds has, for each action, the index after the last action of its tie.
+	tieEnds []int
+	tried   int
+}
+
+// tiedRun returns the actions of the instance's recent run before the index end, with the ties from the index tiedFrom on.
+func (in *Instance) tiedRun(run actionRun, tiedFrom, end int) *tiedRun {
+	stepAt := func(i int) *Step { return in.History.At(in.Seq + 1 - uint64(len(run.actions)-i)) }
+	r := &tiedRun{actionRun: actionRun{run.frontiers, run.start, slices.Clone(run.actions[:end])}, tieEnds: make([]int, end)}
+	for i := end - 1; i >= 0; i-- {
+		r.tieEnds[i] = i + 1
+		if i >= tiedFrom && i+1 < end && stepAt(i).isTiedWith(&stepAt(i+1).OrderEvidence) {
+			r.tieEnds[i] = r.tieEnds[i+1]
+		}
+	}
+	return r
+}
+
+// fits reports whether the actions from the index i on, taken at a frontier, have an order with at most spare violations. If needsOther is
+// set, their present order does not count.
+func (r *tiedRun) fits(at model.Frontier, i, spare int, needsOther bool) bool {
+	if i == len(r.actions) {
+		return !needsOther
+	}
+	for k := i; k < r.tieEnds[i]; k++ {
+		if slices.Contains(r.actions[i:k], r.actions[k]) {
+			continue
+		}
+		r.tried++
+		r.actions[i], r.actions[k] = r.actions[k], r.actions[i]
+		next, violations := r.after(at, r.actions[i])
+		fits := r.tried > maxTiedSteps || violations <= spare && r.fits(next, i+1, spare-violations, needsOther && k == i)
+		r.actions[i], r.actions[k] = r.actions[k], r.actions[i]
+		if fits {
+			return true
+		}
+	}
+	return false
 }

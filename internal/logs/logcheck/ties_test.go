@@ -42,3 +42,20 @@ transitions:
 		}
 	}
 }
+
+func TestATieProvesNothingInALearnedModel(t *testing.T) {
+	const actions = "case,action,time,amount "
+	plain := sale[:strings.Index(sale, "data:")]
+	for _, c := range []struct{ spec, table, want string }{
+		{plain, "a,pay,@1,5 a,deliver,@2, a,ship,@2,", "equal_times:3"},
+		{plain, "a,pay,@1,5 a,ship,@2, a,ship,@2,1", "forbidden:4"},
+		{wallet, "a,deposit,@1,1 a,withdraw,@2,5 a,deposit,@2,5", "equal_times:3"},
+		{support, "a,answer,@1, a,ask,@1,", "equal_times:3"},
+		{support, "a,answer,@1, a,ask,@2,", "rule_overdue:3"},
+	} {
+		got := strings.Join(findingsOf(t, c.spec+"\nmodel: learned", actions+c.table, Options{Complete: true}), " ")
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", c.table, got, c.want)
+		}
+	}
+}

@@ -17,6 +17,8 @@ const (
 	LostCommit = "lost_commit"
 	// ExportStart is for the steps that an instance may have had before its export began.
 	ExportStart = "export_start"
+	// EqualTimes is for the rows of an export that a learned model has judged in one of several possible orders.
+	EqualTimes = "equal_times"
 )
 
 // Why rules have not seen a step, although the instance has no entry for a missing step. The values are stored, and users see them.
@@ -58,6 +60,7 @@ var reasonTexts = map[string]struct{ why, cure string }{
 		"may have happened before the export began",
 		"give --adopt if instances began before the export, or --complete if it has the beginning of each",
 	},
+	EqualTimes: {"has the time of other rows, and may have happened in another order", "name a column that numbers the rows, with --sequence"},
 	Adoption: {
 		"may have happened before the instance was adopted",
 		"begin new instances instead of adopting them: in a mapping, set 'begins'. For an older instance, see docs/verdicts.md#adopted-instances",

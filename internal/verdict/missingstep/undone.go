@@ -24,6 +24,12 @@ func OnlyUndoes(m *statev1.MissingStep) bool {
 	return m.Undone != nil && slices.Equal(m.Actions, []string{NoStep})
 }
 
+// Doubts reports whether an entry says that the stored step seq may be another instance's, or out of its place. No fault of that step is
+// proved. The step of a lost commit did happen, and keeps its faults.
+func Doubts(m *statev1.MissingStep, seq uint64) bool {
+	return m.Reason != LostCommit && slices.ContainsFunc(m.GetUndone().GetCommit().GetSteps(), func(st *typesv1.UndoneStep) bool { return st.Seq == seq })
+}
+
 // Undoing returns the entries that record undone steps: stored steps whose commits their database has lost.
 func (all Steps) Undoing() Steps {
 	return all.Where(func(m *statev1.MissingStep) bool { return m.Undone != nil })
