@@ -160,7 +160,7 @@ func (m missingStepRecorder) excuseBy(rec *judge.InstanceRecord, version *judge.
 	case revision != nil && revision.Refused == nil:
 		revision.MissingReason = missing.Reason
 		m.judge.CommitRevision(rec, revision)
-	case first <= in.Seq:
+	case first <= in.Seq, in.BeganUndated():
 		x.WithdrawSteps(rec, missing)
 		x.UncheckPassedRules(rec, missing, first)
 	}
@@ -455,17 +455,29 @@ func (m missingStepRecorder) mayHaveLostBeginning(rec *judge.InstanceRecord, st 
 	if !m.active() || rec != nil && rec.Incarnation != 0 {
 		return false
 	}
-	r := m.shard.restore
-	lossy := r.State.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.mayLackStepsOf(machine.KeyOf(st.cmd.GetKey()))
-	byRestore := lossy && r.followedAt <= st.arrived && st.arrived < r.followedAt+unknownAfterRestore
-	byRecovery := r.recovery != nil && st.arrived < r.recovery.GetEnded()+unknownAfterRestore
-	if byRestore || byRecovery {
+	if m.shard.restore.mayLackInstance(machine.KeyOf(st.cmd.GetKey()), st.arrived) {
 		return true
 	}
 	return rec != nil && slices.ContainsFunc(rec.MissingBeforeInit, func(one *statev1.MissingStep) bool {
 		shared := len(one.Specs) == 0 || slices.ContainsFunc(one.Specs, scopeOf(st.cmd).Has)
 		return shared && slices.Contains(one.Actions, spec.Initialisation)
 	})
+}
+
+// lostBeforeBeginning returns the entry for the steps that a restore or a recovery may have lost together with an earlier beginning of the
+// live instance of rec, or nil. A program may begin a voucher before each step, and nothing tells its second beginning from a first one.
+// A source is read again, or reports a gap.
+func (m missingStepRecorder) lostBeforeBeginning(rec *judge.InstanceRecord, arrival judge.Arrival) *statev1.MissingStep {
+	in, restore := rec.Live, &m.shard.restore
+	beganSince := in.CreatedAt >= restore.Ended && restore.mayLackInstance(rec.Key, in.CreatedAt)
+	if !beganSince || m.entry.Level < feature.SecondBeginnings || in.Missing.Has(missingstep.Restore) {
+		return nil
+	}
+	onlyOfSources := !rec.SharedWithService() || rec.Positions == nil && arrival.Position != nil
+	if onlyOfSources || in.Rules.GetEventClock() || in.Adopted {
+		return nil
+	}
+	return &statev1.MissingStep{Reason: missingstep.Restore, Until: restore.Ended, Seq: 1, MayLower: m.judge.Spec(in.Spec).HasNegativeAmounts(in)}
 }
 
 // recordRestored gives an instance a missing step that stands for any steps that a restore or a recovery may have lost, and reports whether

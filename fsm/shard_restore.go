@@ -80,6 +80,14 @@ func (r *backupRestoreState) mayLackStepsOf(key machine.Key) bool {
 	return r.State.GetStepsLost() && (len(only) == 0 || slices.ContainsFunc(only, has))
 }
 
+// mayLackInstance reports whether the shard assumes, at a time, that a recent restore or recovery may have lost the beginning of an
+// unknown instance.
+func (r *backupRestoreState) mayLackInstance(key machine.Key, at int64) bool {
+	lossy := r.State.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.mayLackStepsOf(key)
+	byRestore := lossy && r.followedAt <= at && at < r.followedAt+unknownAfterRestore
+	return byRestore || r.recovery != nil && at < r.recovery.GetEnded()+unknownAfterRestore
+}
+
 // Restored returns the newest restore of a backup that the shard has taken part in, with its phase, or nil if there was none.
 func (s *Shard) Restored() *statev1.Restore {
 	s.machine.Mu.RLock()

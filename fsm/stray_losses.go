@@ -128,8 +128,9 @@ func (m missingStepRecorder) excuseByStrayLosses(rec *judge.InstanceRecord, arri
 }
 
 // excuseByStrayLosses has the stray losses considered if the request, which has become a step, has changed the faults of its instance.
+// An implied step waits for the step of its record, without which no replay can rank it.
 func (p *stepPipeline) excuseByStrayLosses(judged *stepInsertionResult) {
-	if p.in.Deviations == p.deviationsBefore {
+	if p.in.Deviations == p.deviationsBefore || p.cmd == nil && p.in.History.At(judged.seq).Kind == judge.StepImplied {
 		return
 	}
 	arrival := judge.Arrival{Position: p.observation.GetPosition(), Again: p.observation.GetReading().GetAgain(), SeqBefore: p.seqBefore}
@@ -138,18 +139,23 @@ func (p *stepPipeline) excuseByStrayLosses(judged *stepInsertionResult) {
 	}
 }
 
-// strayStepsOf returns the missing steps that the stray losses of its specification add to an instance with a fault. It changes nothing.
-func (m missingStepRecorder) strayStepsOf(rec *judge.InstanceRecord, arrival judge.Arrival) []*statev1.MissingStep {
+// strayStepsOf returns the missing steps that a restore and the stray losses of its specification add to an instance with a fault. It
+// changes nothing.
+func (m missingStepRecorder) strayStepsOf(rec *judge.InstanceRecord, arrival judge.Arrival) (steps []*statev1.MissingStep) {
 	in := rec.Instance()
 	if in == nil || in.Deviations == nil {
 		return nil
 	}
+	lost := m.lostBeforeBeginning(rec, arrival)
+	if lost != nil {
+		steps = append(steps, lost)
+	}
 	losses := m.shard.strayLosses.of(in.Spec)
 	if len(losses) == 0 {
-		return nil
+		return steps
 	}
 	losses = slices.DeleteFunc(slices.Clone(losses), func(loss *statev1.StrayLoss) bool { return wasReadAgain(rec, arrival, loss) })
-	return m.judge.Spec(in.Spec).StraySteps(rec, losses, arrival)
+	return append(steps, m.judge.Spec(in.Spec).StraySteps(rec, losses, arrival)...)
 }
 
 // wasReadAgain reports whether a later run of ingest than the one which has lost a record has judged the instance of rec anew. If the

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -79,6 +80,7 @@ func TestWhatALossWithoutAnInstanceExplains(t *testing.T) {
 func TestALossMayBeTheFirstRecordOfAnInstance(t *testing.T) {
 	const whole = " mode=begins log=whole spec=rental"
 	recent, old := cutLine(1, time.Second, 10*time.Second), cutLine(1, -26*time.Hour, -25*time.Hour)
+	untimed := &statev1.StrayLoss{Id: 1, Reason: missingstep.Skipped, Steps: 1, Position: &typesv1.Position{Source: "log", Major: 5, Global: true}}
 	for _, tt := range []struct {
 		name, script string
 		loss         *statev1.StrayLoss
@@ -87,7 +89,12 @@ func TestALossMayBeTheFirstRecordOfAnInstance(t *testing.T) {
 		{"the next line", "close t=10s at=log/2" + whole, recent, "(lacks) (excused)"},
 		{"a later line", "lend t=5m at=log/9" + whole + "; return t=6m at=log/10" + whole, recent, "(lacks) (excused)"},
 		{"a state", "->closed t=5m at=log/9" + whole, recent, "(lacks) (excused)"},
-		{"not a day later", "close t=5m at=log/9" + whole, old, "close"},
+		{"a day later", "close t=5m at=log/9" + whole, old, "(lacks) (excused)"},
+		{"without times", "close at=log/9" + whole, untimed, "(lacks) (excused)"},
+		{"a later line without times", "charge n=1 at=log/9" + whole + "; close at=log/10" + whole, untimed, "(lacks) (excused)"},
+		{"a state without times", "->closed at=log/9" + whole, untimed, "(lacks) (excused)"},
+		{"not two steps without times", "return at=log/9" + whole, untimed, "return (lacks)"},
+		{"not before a creation without times", "created at=log/9" + whole + "; close at=log/10" + whole, untimed, "close"},
 		{"not two steps", "return t=5m at=log/9" + whole, recent, "return (lacks)"},
 		{"not a later fault", "pay t=5m at=log/9" + whole + "; return t=6m at=log/10" + whole, recent, "return (lacks)"},
 		{"not before a creation", "created t=5m at=log/9" + whole + "; close t=6m at=log/10" + whole, recent, "close"},
@@ -107,6 +114,16 @@ func TestALossMayBeTheFirstRecordOfAnInstance(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestALossLeavesAnImpliedStepInItsPlace(t *testing.T) {
+	r := newRental(t, "rental", feature.StrayLosses)
+	r.lose(cutLine(1, 2*time.Second, 3*time.Second))
+	r.play("begin; charge n=1 t=5s; ->paid from=lent t=20s at=rows/1 db=1")
+	view, _ := r.shard.Instance(rentalKey)
+	if got := fmt.Sprint(view.InOrder()); got != "[1 2 3 4]" {
+		t.Errorf("the steps have the order %s", got)
 	}
 }
 
@@ -167,6 +184,35 @@ func TestStepsThatMayBeOfARefusedInstance(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// The rival is the errand, whose beginning is dated at 10s.
+func TestAStepMayOvertakeARefusedBeginning(t *testing.T) {
+	const excused = "(lacks) (excused)"
+	rival := machine.SpecKey{Namespace: "default", Name: "errand", Version: 1}
+	for _, tt := range []struct{ name, file, before, after, want string }{
+		{"a forbidden step", "rental", "pay t=5s; pay t=20s", "", excused},
+		{"a learned model", "sealed", "pay t=5s; pay>paid t=20s", "", excused},
+		{"an allowed step before a stored one", "rental", "pay t=5s; close t=20s; lend t=30s", "", excused},
+		{"an allowed step before a later one", "rental", "pay t=5s; close t=20s", "lend t=30s", excused},
+		{"its deadline", "depot", "pay t=20s", "wait", excused},
+		{"no fault", "rental", "pay t=20s; lend t=30s", "", "(lacks)"},
+		{"a fault before the beginning", "rental", "pay t=5s; pay t=6s", "", "pay (lacks)"},
+		{"a fault of the first alone", "rental", "pay t=20s; insure t=21s; insure t=22s; return t=23s", "", "once return (lacks)"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRental(t, tt.file, feature.IDClashes)
+			r.apply(installFileAs(t, "errand", rival))
+			r.play("begin; " + tt.before)
+			r.apply(initCommand(rentalKey, &statev1.InitInstance{Spec: rival.Name, SpecVersion: 1, EventTime: base.Add(10 * time.Second).UnixNano()}))
+			r.play(cmp.Or(tt.after, "tick"))
+			got := r.outcome()
+			view, _ := r.shard.Instance(rentalKey)
+			if got != tt.want || len(view.LostCommits()) > 0 {
+				t.Errorf("got %q, want %q. Lost commits: %v", got, tt.want, view.LostCommits())
+			}
+		})
 	}
 }
 

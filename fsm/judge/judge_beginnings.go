@@ -61,7 +61,9 @@ func (j *Judge) NoteClaim(e *OrderEvidence, version *SpecVersionState, c *statev
 	if !isClaim || j.Entry.Level < feature.EarliestBegins || !j.LooksUp(version) {
 		return
 	}
-	if e.HasFlag(Movable) && e.HasFlag(FromSource) {
+	// A record without a time keeps the beginning, but a cut line may have come before it.
+	isUndated := !e.HasFlag(Movable|FromSource) && hasWholeHistory(c) && j.Entry.Level >= feature.StrayLosses
+	if isUndated || e.HasFlag(Movable) && e.HasFlag(FromSource) {
 		e.SetFlag(GuessedBeginning, hasWholeHistory(c))
 		e.SetFlag(standsForRecord, !continues)
 		e.SetFlag(namedOldState, continues && e.HasFlag(namedOldState))
@@ -129,7 +131,7 @@ func (j *Judge) ReviseBeginning(
 	}
 	first := *draft.History.At(1)
 	tolerance, apart := version.TimeSettings.Tolerance, begin.Happened()-cmp.Or(first.Happened(), first.Time)
-	replaces := first.HasFlag(GuessedBeginning) && apart <= tolerance
+	replaces := first.HasFlag(GuessedBeginning) && !draft.BeganUndated() && apart <= tolerance
 	if j.IsRivalClaim(draft, c) {
 		replaces = j.beatsFirstClaim(version, draft, &begin, c)
 	} else if j.IsEarlierBeginning(version, draft, c, begin.Happened()) {
@@ -242,6 +244,11 @@ func (st *Step) isGuessedRecord() bool {
 	return st.HasFlag(GuessedBeginning) && st.HasFlag(standsForRecord)
 }
 
+// BeganUndated reports whether a record of a whole history has begun the instance, and has no time. No replay reaches that beginning.
+func (in *Instance) BeganUndated() bool {
+	return !in.Adopted && in.History.Has(1) && in.History.At(1).Flags&(GuessedBeginning|Movable|FromSource) == GuessedBeginning
+}
+
 // mayHaveMissedBeginning reports whether a record of a whole history has begun the instance in a forbidden state, and the missing step m
 // may have happened before it.
 func (sv *SpecVersionState) mayHaveMissedBeginning(in *Instance, m *statev1.MissingStep) bool {
@@ -249,7 +256,7 @@ func (sv *SpecVersionState) mayHaveMissedBeginning(in *Instance, m *statev1.Miss
 		return false
 	}
 	first := in.History.At(1)
-	return first.isGuessedRecord() && sv.forbids(first) && m.From < first.Happened()
+	return first.isGuessedRecord() && sv.forbids(first) && m.From < cmp.Or(first.Happened(), first.Time)
 }
 
 // ReviseMissedBeginning does what FirstStepAfter does, if the news of the missing step comes after the record. draft is the instance with
@@ -279,7 +286,7 @@ func (x FaultExcuser) doubtGuessedBeginning(seq uint64) {
 		return
 	}
 	first := h.At(1)
-	if !first.isGuessedRecord() || h.Before(seq) != 1 {
+	if !first.isGuessedRecord() || x.In.BeganUndated() || h.Before(seq) != 1 {
 		return
 	}
 	when, begun := st.TimelineStep(seq, x.Version.TimeSettings.Tolerance), first.TimelineStep(1, 0)

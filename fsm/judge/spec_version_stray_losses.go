@@ -3,7 +3,6 @@ package judge
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -12,10 +11,6 @@ import (
 
 // maxStraySteps is how many stray losses an instance takes one by one. More of them at once become one entry, for any number of steps.
 const maxStraySteps = missingstep.MaxSteps / 2
-
-// maxFirstPause is how long before the first known record of an instance a stray loss may be its true first record. Without a limit, one
-// cut line would excuse the first step of all later instances.
-const maxFirstPause = int64(24 * time.Hour)
 
 // Arrival describes the record of a source whose steps were just judged, and whose position its identifier does not have yet. It is empty
 // if there is no such record.
@@ -115,7 +110,7 @@ func (p strayPlace) mayBeFirstRecord(sv *SpecVersionState) bool {
 	}
 	first := in.History.At(1)
 	isGuessed := first.HasFlag(GuessedBeginning) && !sv.looksLikeCreation(first)
-	return isGuessed && p.loss.From <= first.Happened() && first.Happened()-p.loss.Until <= maxFirstPause
+	return isGuessed && (in.BeganUndated() || p.loss.From <= first.Happened())
 }
 
 // locate sets which steps of the instance come before m, the missing step for the loss.
@@ -124,6 +119,10 @@ func (p strayPlace) locate(m *statev1.MissingStep) {
 	_, last, ok := p.readRange()
 	sameSource := p.arrival.Position == nil || p.liesIn(p.arrival.Position.Source)
 	m.Seq = in.Seq
+	if in.BeganUndated() && p.isBeforeBeginning() { // the loss has only the time at which it was told
+		m.Seq, m.From, m.Until = 0, min(m.From, p.timeOf(1)-1), min(m.Until, p.timeOf(1))
+		return
+	}
 	if ok && sameSource && last < p.loss.Position.GetMajor() {
 		if p.arrivesAfter() {
 			m.Seq = p.arrival.SeqBefore

@@ -316,6 +316,8 @@ const (
 	StrayLosses = 14
 	// IDClashes: an instance remembers the beginnings that were refused for its identifier, and skips the steps that may be theirs.
 	IDClashes = 14
+	// SecondBeginnings: a program may begin an instance a second time after a restore, so the lost steps excuse what they could explain.
+	SecondBeginnings = 14
 	// ExportRows: a step of an export may say that its order is open, or that steps are missing before it.
 	ExportRows = 14
 	// ListedDrops: a deletion before a deadline, a repeated state that may be a step, and an adoption that nobody has asked for count as
@@ -324,7 +326,7 @@ const (
 	// ArrivalTimes: each step that a program sends without an event time is ranked by the time of its arrival, and by its row version.
 	ArrivalTimes = 14
 	// FutureTimes: a step that is dated in the future is listed, and may have happened before any step that arrived earlier, and in
-	// time for its deadline.
+	// time for its deadline. Rules do not know its time.
 	FutureTimes = 14
 	// Threads: close times prove an order only if the steps name one thread. Before, it was enough that nothing told their senders apart.
 	Threads = 14
