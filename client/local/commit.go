@@ -16,7 +16,7 @@ import (
 
 const (
 	// maxGroup and maxGroupBytes bound the commands that share one entry of the log, and
-	// thus one sync to the disk.
+	// thus one sync to the disk. The bytes of the first command, which is mostly alone, are not measured.
 	maxGroup      = 256
 	maxGroupBytes = 256 << 10
 	principal     = "local"
@@ -57,7 +57,7 @@ func (e *engine) loop() {
 			j.reply <- answer{err: j.alone()}
 			continue
 		}
-		group, size := []*job{j}, proto.Size(j.cmd)
+		group, size := []*job{j}, 0
 	gather:
 		for len(group) < maxGroup && size < maxGroupBytes {
 			select {

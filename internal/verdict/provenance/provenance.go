@@ -50,7 +50,7 @@ func WithoutThread(process string) string {
 }
 
 // separator stands between the fields of a Stamp.
-const separator = "\x00"
+const separator byte = 0
 
 // beforeProcess stands between the replica and the process in a Stamp that names a process.
 const beforeProcess = "\x01"
@@ -88,12 +88,16 @@ func (f Fields) stamp() Stamp {
 	if f == (Fields{}) {
 		return ""
 	}
-	var mark string
+	b := make([]byte, 0, 2*MaxName) // appending takes a third of the time that joining takes
+	b = append(append(b, f.Service...), separator)
+	b = append(append(b, f.Release...), separator)
+	b = append(b, f.Replica...)
 	if f.Process != "" {
-		mark = beforeProcess
+		b = append(append(b, beforeProcess...), f.Process...)
 	}
-	return Stamp(f.Service + separator + f.Release + separator + f.Replica + mark + f.Process + separator +
-		f.Changes + separator + f.Transaction + separator + f.Trace)
+	b = append(append(b, separator), f.Changes...)
+	b = append(append(b, separator), f.Transaction...)
+	return Stamp(append(append(b, separator), f.Trace...))
 }
 
 // Clean returns up to limit bytes of a text, as UTF-8 with a space in place of each control character.
@@ -126,15 +130,24 @@ func withoutControl(r rune) rune {
 	return r
 }
 
+// firstField splits a stamp, or the rest of one, after its first field. Each step is split several times, and strings.Cut takes longer.
+func firstField(fields string) (first, rest string) {
+	end := strings.IndexByte(fields, separator)
+	if end < 0 {
+		return fields, ""
+	}
+	return fields[:end], fields[end+1:]
+}
+
 // Fields returns the values of a stamp.
 func (s Stamp) Fields() (f Fields) {
 	rest := string(s)
-	f.Service, rest, _ = strings.Cut(rest, separator)
-	f.Release, rest, _ = strings.Cut(rest, separator)
-	f.Replica, rest, _ = strings.Cut(rest, separator)
+	f.Service, rest = firstField(rest)
+	f.Release, rest = firstField(rest)
+	f.Replica, rest = firstField(rest)
 	f.Replica, f.Process, _ = strings.Cut(f.Replica, beforeProcess)
-	f.Changes, rest, _ = strings.Cut(rest, separator)
-	f.Transaction, f.Trace, _ = strings.Cut(rest, separator)
+	f.Changes, rest = firstField(rest)
+	f.Transaction, f.Trace = firstField(rest)
 	return f
 }
 
@@ -193,9 +206,9 @@ func (s Stamp) Indistinct(other Stamp) bool {
 
 // sender returns the service, and the replica with its process. It reads no more of the stamp than that.
 func (s Stamp) sender() (service, replica string) {
-	service, rest, _ := strings.Cut(string(s), separator)
-	_, rest, _ = strings.Cut(rest, separator)
-	replica, _, _ = strings.Cut(rest, separator)
+	service, rest := firstField(string(s))
+	_, rest = firstField(rest)
+	replica, _ = firstField(rest)
 	return service, replica
 }
 
@@ -227,12 +240,12 @@ type Release string
 // Release returns the service and the release that took the step, or "" if the stamp names no release. The result shares the memory of the
 // stamp.
 func (s Stamp) Release() Release {
-	service, rest, _ := strings.Cut(string(s), separator)
-	name, _, _ := strings.Cut(rest, separator)
+	service, rest := firstField(string(s))
+	name, _ := firstField(rest)
 	if name == "" {
 		return ""
 	}
-	return Release(s[:len(service)+len(separator)+len(name)])
+	return Release(s[:len(service)+1+len(name)])
 }
 
 // Service returns the service of a release, which may be empty.
