@@ -250,7 +250,10 @@ func (r *rental) play(script string) {
 			r.judge()
 			continue
 		case "restore", "move":
-			r.restore(words[0] == "move")
+			r.restore(words[0] == "move", false)
+			continue
+		case "restore_with_feed":
+			r.restore(false, true)
 			continue
 		case "recover":
 			r.apply(recoverCommand(r.now.UnixNano()))
@@ -312,7 +315,7 @@ func (r *rental) retire() {
 }
 
 // restore loads the instance again as a restore does. The counts of the shard stay, as those of a backup would.
-func (r *rental) restore(nothingLost bool) {
+func (r *rental) restore(nothingLost, withFeed bool) {
 	state := &statev1.Restore{Revision: 1, Phase: statev1.RestorePhase_RESTORE_PHASE_LOADING, StepsLost: !nothingLost}
 	r.shard.restore.set(state, 0)
 	content := &statev1.RestoredRecords{}
@@ -324,6 +327,12 @@ func (r *rental) restore(nothingLost bool) {
 	}
 	r.apply(&statev1.Command{Kind: &statev1.Command_RestoreRecords{RestoreRecords: &statev1.RestoreRecords{Revision: 1, Payload: machinetest.Inline(r, content)}}})
 	end := &statev1.Restore{Revision: 2, Phase: statev1.RestorePhase_RESTORE_PHASE_COMPLETE, StepsLost: !nothingLost}
+	if withFeed {
+		end.TimeUnixNano = r.now.UnixNano()
+		for _, report := range r.shard.Reports(0, reports.Filter{}, 100).Reports {
+			r.shard.restore.reports = append(r.shard.restore.reports, &statev1.ReportRecord{Time: report.Time, Step: report.Step, Spec: report.Spec})
+		}
+	}
 	r.apply(&statev1.Command{Kind: &statev1.Command_FollowRestore{FollowRestore: end}})
 }
 

@@ -519,6 +519,50 @@ func (m missingStepRecorder) recordRestored(rec *judge.InstanceRecord) (recorded
 	return true
 }
 
+// doubtUnsettled goes through the instances with a report in a restored backup that is newer than since. Their findings had not settled, so
+// a late step that would have withdrawn them may be among the lost ones.
+func (m missingStepRecorder) doubtUnsettled(reports []*statev1.ReportRecord, since int64) {
+	if m.entry.Level < feature.UnsettledRestored {
+		return
+	}
+	seen := map[machine.Key]bool{}
+	for _, r := range reports {
+		key := machine.StepRefOf(r.GetStep()).Key
+		if r.GetTime() <= since || seen[key] || !m.shard.restore.mayLackStepsOf(key) {
+			continue
+		}
+		seen[key] = true
+		rec := m.shard.loadRecord(key)
+		in := rec.Instance()
+		if in == nil || !in.HasFindings() || !rec.SharedWithService() {
+			continue
+		}
+		version := m.judge.Spec(in.Spec)
+		if late := lateStepsSince(in, since); late != nil && m.judge.ReordersSteps(version, in) {
+			late.MayLower = version.HasNegativeAmounts(in)
+			m.excuseBy(rec, version, in.Missing.With(late))
+		}
+	}
+}
+
+// lateStepsSince returns the entry for any steps that happened before those that an instance has stored since a time, and were still on
+// their way. It returns nil if one thread took all these steps and the one before them, since nothing then shows another sender.
+func lateStepsSince(in *judge.Instance, since int64) *statev1.MissingStep {
+	h := &in.History
+	order := h.UpTo(in.Latest(), h.Len())
+	first := slices.IndexFunc(order, func(seq uint64) bool { return h.At(seq).Time > since })
+	if first < 0 {
+		return nil
+	}
+	order = order[max(first-1, 0):]
+	before, last := h.At(order[0]), h.At(in.Latest())
+	if !slices.ContainsFunc(order[1:], func(seq uint64) bool { return !h.At(seq).Stamp.SameThread(before.Stamp) }) {
+		return nil
+	}
+	from, until := before.TimelineStep(0, 0).NotAfter, last.TimelineStep(0, 0).NotAfter
+	return &statev1.MissingStep{Reason: missingstep.Restore, From: from, Until: max(from, until), Seq: order[0]}
+}
+
 // A skipped record is a record of a source that spex ingest could not map. In place of its step, ingest sends a command that records the
 // step as missing, and that is batched, ordered and confirmed like a step. The command does not advance the identifier's position in the
 // source, so a mended mapping can still bring the step.

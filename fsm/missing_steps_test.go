@@ -116,6 +116,23 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 	}
 }
 
+func TestAProgramsStepIsMissingIfItOvertakesItsBeginning(t *testing.T) {
+	const early = "charge n=5 t=10s mode=adopt spec=rental; begin; "
+	playRentals(t, feature.AdoptionRaces, []rentalCase{
+		{"a rule that needs it", "rental", early + "credit n=5 t=20s", "(lacks) (excused)", "covered"},
+		{"a fault that it does not explain", "rental", early + "lend t=20s", "lend (lacks)", "lend"},
+	})
+}
+
+func TestARestoreMayLoseALateStep(t *testing.T) {
+	playRentals(t, feature.UnsettledRestored, []rentalCase{
+		{"a finding that had not settled", "rental", "begin; lend t=20s thread=2; restore_with_feed", "(lacks) (excused)", "lend (lacks)"},
+		{"one thread", "rental", "begin; insure t=5s; minutes_later; lend t=20s; restore_with_feed", "lend (lacks)", "lend (lacks)"},
+		{"a finding that had settled", "rental", "begin; lend t=20s thread=2; minutes_later; restore_with_feed", "lend (lacks)", "lend (lacks)"},
+		{"a fault that no late step explains", "rental", "begin; insure t=10s; insure t=20s thread=2; restore_with_feed", "once (lacks)", "once (lacks)"},
+	})
+}
+
 func TestAnInstanceMayBeginASecondTimeAfterARestore(t *testing.T) {
 	const excused, again = "(lacks) (excused)", "- mode=begins spec=rental t=10m10s; "
 	week := strings.Repeat("wait; ", 8*7)

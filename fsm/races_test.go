@@ -16,6 +16,10 @@ import (
 // digit for its row version. by is "log", "thread" for one thread of a program, or "threads".
 func (r *rental) playRace(by, script string) {
 	for i, word := range strings.Fields(script) {
+		if word == "wait" {
+			r.wait()
+			continue
+		}
 		word, version, versioned := strings.Cut(word, "#")
 		word, at, _ := strings.Cut(word, "@")
 		action, state, _ := strings.Cut(word, "=")
@@ -47,6 +51,7 @@ func TestARaceWithAnAdoptionOrARepeatProvesNothing(t *testing.T) {
 		{"states alone", "threads", "=done@0s =running@20ms", "too_late"},
 		{"three steps", "threads", "file@0s resume@10ms finish@20ms", "too_late"},
 		{"between two others", "threads", "finish@0s file@30ms resume@20ms", "too_late"},
+		{"before a step that would allow it", "threads", "fail@20ms#2 resume@0s#1 resume@3s#3 wait", "too_late"},
 		{"in one thread", "thread", "file@0s finish@20ms", "forbidden"},
 		{"seconds apart", "threads", "file@0s finish@2s", "forbidden"},
 		{"with a higher version", "threads", "file@0s#1 finish@20ms#2", "forbidden"},

@@ -446,7 +446,8 @@ func (s *Shard) lacksBeginning(rec *judge.InstanceRecord, c *statev1.Step) bool 
 }
 
 // mayFollowAdoption reports whether a step whose time is before the adoption of its instance may in truth have come after it: the tolerance
-// for clocks covers the difference, and the specification allows the step right after the adoption, or in the present state.
+// for clocks covers the difference, and the specification allows the step right after the adoption, or at the end, if it may
+// belong there.
 func (s *Shard) mayFollowAdoption(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step, req *judge.StepRequest) bool {
 	first, next := rec.Live.GuessedAdoption(), judge.Step{Time: s.machine.Now, StepPayload: req.StepPayload, OrderEvidence: req.OrderEvidence}
 	if first == nil || !req.Precedes(first) {
@@ -456,7 +457,13 @@ func (s *Shard) mayFollowAdoption(rec *judge.InstanceRecord, version *judge.Spec
 	if !when.Near(&adopted) {
 		return false
 	}
-	return slices.ContainsFunc([]string{first.T.To, rec.Live.State}, func(state string) bool {
+	states := []string{first.T.To}
+	latest := rec.Live.History.At(rec.Live.Latest()).TimelineStep(rec.Live.Latest(), 0)
+	mayBeLast := when.Near(&latest) && !latest.Follows(&when, false)
+	if mayBeLast || s.machine.Level < feature.AdoptionRaces {
+		states = append(states, rec.Live.State)
+	}
+	return slices.ContainsFunc(states, func(state string) bool {
 		steps, err := s.judge.PlanSteps(nil, rec.Key, version, state, c)
 		if err != nil || len(steps) != 1 {
 			return false

@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/storage/settings"
 	"github.com/spexio/spex/internal/wire/refusal"
@@ -137,7 +138,9 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) machine.Result {
 	}
 	if completes {
 		s.resumeAfterRestore(res)
+		reports := s.restore.reports
 		s.publishRestoredReports()
+		s.missingSteps().doubtUnsettled(reports, next.GetTimeUnixNano()-int64(settle.Quiet))
 		s.judge.ArrivalDelays.ObserveRestore(next.GetTimeUnixNano(), s.machine.Now)
 	}
 	s.judge.SoonestDeadline = 0

@@ -42,8 +42,9 @@ func (w sourceWaitHandler) skipOrHold(key machine.Key, rec *judge.InstanceRecord
 	if shouldWait && w.shard.hasSpareHolds(key) {
 		return w.hold(key, rec, c)
 	}
-	// A source that is ordered only by its times may bring the beginning at any time, as with a webhook that is retried.
-	mayBeginLater := shouldWait || c.GetObservation().GetReading().GetSkewMillis() != 0
+	// A program may bring the beginning at any time. So may a source that is ordered only by its times, as with a webhook that is retried.
+	isOfProgram := adopts(c) && c.GetObservation().GetPosition() == nil && w.entry.Level >= feature.AdoptionRaces
+	mayBeginLater := shouldWait || isOfProgram || c.GetObservation().GetReading().GetSkewMillis() != 0
 	return w.skip(key, c, req, mayBeginLater)
 }
 

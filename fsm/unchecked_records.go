@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -78,6 +79,6 @@ func loopsOf(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *stat
 	case o.GetMode() >= statev1.Observation_MODE_BEGINS && !o.GetReading().GetWholeHistory():
 		return nil
 	}
-	// A program that sends data without an action only tells the values that rules read as previous ones.
-	return version.Table().Loops(c.GetToState(), false)
+	// A program may send data without an action to tell the values that rules read as previous ones.
+	return version.Table().Loops(c.GetToState(), !version.RuleSet.FollowsAll(rules.Data(c.GetData())))
 }

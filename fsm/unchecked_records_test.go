@@ -83,3 +83,16 @@ func TestRecordsWithoutAStepAreListedIfACheckNeedsThem(t *testing.T) {
 		}
 	}
 }
+
+func TestAProgramThatRepeatsAStateWithDataMayHaveTakenAStep(t *testing.T) {
+	for script, want := range map[string]string{
+		"begin; ->paid t=10s; ->paid n=5 t=20s": "same_state",
+		"begin; ->paid t=10s; ->paid t=20s":     "",
+	} {
+		r := newRental(t, "rental", feature.ListedDrops)
+		r.play(script)
+		if got := r.listedDrops(); got != want {
+			t.Errorf("%s: %q, want %q", script, got, want)
+		}
+	}
+}

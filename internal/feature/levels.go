@@ -318,6 +318,8 @@ const (
 	IDClashes = 14
 	// SecondBeginnings: a program may begin an instance a second time after a restore, so the lost steps excuse what they could explain.
 	SecondBeginnings = 14
+	// UnsettledRestored: the steps that a restore has lost may be late ones, and excuse the findings that had not settled at the backup.
+	UnsettledRestored = 14
 	// ExportRows: a step of an export may say that its order is open, or that steps are missing before it.
 	ExportRows = 14
 	// ListedDrops: a deletion before a deadline, a repeated state that may be a step, and an adoption that nobody has asked for count as
@@ -346,6 +348,7 @@ const (
 	// program's request that names only the state.
 	TiedRepeats = 14
 	// AdoptionRaces: a step is dropped and listed if it races with the record that has adopted its instance, and fits only before it.
+	// A program's step that is skipped for want of a state to adopt its instance in counts as missing.
 	AdoptionRaces = 14
 	// OnlyAhead: a forbidden step leads only to a state that lies ahead of its instance, and opens only the deadlines that an allowed step
 	// could still meet.

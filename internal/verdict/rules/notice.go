@@ -24,6 +24,20 @@ func (s *Set) Notice(state *statev1.RuleState, st *Step) (_ *statev1.RuleState, 
 	return c.state, true
 }
 
+// FollowsAll reports whether rules read each field of a record as last.FIELD, or as a key of those values or of for_every.
+func (s *Set) FollowsAll(record Data) bool {
+	for field := range record.All() {
+		follows := func(r *rule) bool {
+			isPrevious := func(operand *typesv1.Instruction) bool { return operand.Field == field }
+			return slices.ContainsFunc(r.previous, isPrevious) || slices.Contains(r.Per, field) || slices.Contains(r.ForEvery, field)
+		}
+		if !slices.ContainsFunc(s.following, follows) {
+			return false
+		}
+	}
+	return true
+}
+
 // Changes reports whether a record would change a previous value: it has a field that a rule reads as last.FIELD, with another value than
 // the earlier steps have left. earlier has the data of those steps, the latest first.
 func (s *Set) Changes(record Data, earlier []Data) bool {
