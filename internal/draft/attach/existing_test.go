@@ -224,7 +224,7 @@ func TestAnAmendmentNamesTheRowThatRaisesATimeout(t *testing.T) {
 	a, err := earlier.Amend(t.Context(), w, r, guess.Options{})
 	p.must(err)
 	p.changes = a.Changes
-	p.expectChange(Added, "The limit was 30m. The slowest row was build-98")
+	p.expectChange(Added, "leaves working within 6h. The limit was 30m. The slowest row was build-98")
 }
 
 func TestAnAmendmentOpensOnlyAStateThatNoWatchHasSeen(t *testing.T) {
@@ -252,7 +252,7 @@ func TestAnAmendmentOpensANewValueOfASecondStatus(t *testing.T) {
 	t.Parallel()
 	const rated = plainRide + " rate"
 	p := &project{T: t, app: rides(false), dir: &Dir{Path: t.TempDir()}}
-	p.attach(rated)
+	p.attach(plainRide)
 	p.app.db.Watch(p.app.life(t, rated+" hide"))
 	for range 2 {
 		p.attach(rated)
