@@ -10,9 +10,9 @@ import (
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/storage/settings"
+	"github.com/spexio/spex/internal/verdict/timeline"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -140,7 +140,7 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) machine.Result {
 		s.resumeAfterRestore(res)
 		reports := s.restore.reports
 		s.publishRestoredReports()
-		s.missingSteps().doubtUnsettled(reports, next.GetTimeUnixNano()-int64(settle.Quiet))
+		s.missingSteps().doubtUnsettled(reports, next.GetTimeUnixNano()-int64(timeline.UsualDelay))
 		s.judge.ArrivalDelays.ObserveRestore(next.GetTimeUnixNano(), s.machine.Now)
 	}
 	s.judge.SoonestDeadline = 0

@@ -12,15 +12,16 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/internal/verdict/timeline"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 const (
-	// Quiet is how long a finding waits after the last arrival of a step that happened before it. It covers the pauses between the retries
-	// of clients. It is also the default of the setting settle_time.
-	Quiet = 10 * time.Second
+	// Quiet is how long a finding waits after the last arrival of a step that happened before it. It is also the default of the setting
+	// settle_time.
+	Quiet = timeline.UsualDelay
 	// Longest is the age at which a finding has settled in any case: a source may be gone, and a slow clock makes a backlog without an end.
 	// Only notifications and alerts wait longer, for an outbox: see triage.OutboxesOf.
 	Longest = 5 * time.Minute

@@ -6,6 +6,9 @@ import "time"
 // after its commit, when the next process is at work already.
 const closeness = int64(100 * time.Millisecond)
 
+// UsualDelay is how long a step may well be on its way. It covers the pauses between the retries of clients.
+const UsualDelay = 10 * time.Second
+
 // Close reports whether two event times of different processes are too close to prove an order. A time in whole seconds stands for all of
 // that second.
 func Close(a, b int64) bool {
