@@ -458,7 +458,8 @@ func (x FaultExcuser) hasActiveFinding(kind typesv1.ReportKind, rule string) boo
 // of the instance. It reads only the step, the action, the rule and the key of f.
 func (x FaultExcuser) excuse(f *typesv1.Finding, d *possible.Deviation) {
 	x.keepUnchecked(f)
-	x.addPossibleDeviation(d, x.In.Missing.Reason(), true)
+	reason := x.In.Missing.Reason()
+	x.addPossibleDeviation(d, reason, reason != missingstep.EqualTimes)
 }
 
 // keepUnchecked stores in the history an unchecked finding for the step and the rule of f, which says that a missing step has kept Spex
