@@ -442,7 +442,7 @@ func (s *Shard) lacksBeginning(rec *judge.InstanceRecord, c *statev1.Step) bool 
 	}
 	replaceable := in.Seq == 1 || slices.ContainsFunc(in.SavedStatesBefore(2), func(base *statev1.SavedState) bool { return base.Seq == 1 })
 	next := s.judge.RequestedStep(version, in, c, &req)
-	return replaceable && !version.ImpliesBeginning(c) && version.SameEventStepOf(in, &next, s.machine.Level) == 0 && !s.mayFollowAdoption(rec, version, c, &req)
+	return replaceable && !version.ImpliesBeginning(c) && version.FindPairing(in, &next, s.machine.Level).Seq == 0 && !s.mayFollowAdoption(rec, version, c, &req)
 }
 
 // mayFollowAdoption reports whether a step whose time is before the adoption of its instance may in truth have come after it: the tolerance

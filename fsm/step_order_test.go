@@ -74,7 +74,10 @@ func TestAServiceAndItsLogReportOneStep(t *testing.T) {
 		{"its own log", called + logged + "service=shop", "", false},
 		{"the log is read first", logged + "service=shop" + called, "", false},
 		{"a log without a service", called + logged, "", true},
-		{"the log of another service", called + logged + "service=bank", "", true},
+		{"the log of another service", called + logged + "service=bank", "(lacks)", true},
+		{"the log of another replica", called + " by=a" + logged + "service=shop by=b", "(lacks)", true},
+		{"the log of its replica, with ids of its own", called + " by=a id=1" + logged + "service=shop by=a id=2", "", false},
+		{"a log that names no replica", called + " by=a" + logged + "service=shop", "", false},
 		{"both report two payments", called + "; pay t=10.301s" + logged + "service=shop; pay t=10.303s at=a/2 log=plain", "pay", true},
 		{"a later payment in the log", called + "; pay t=12s at=a/1 log=plain service=shop", "pay", false},
 		{"the thread still proves an order", "; close t=10.1s service=shop" + called + logged + "service=shop", "close pay", false},
@@ -95,6 +98,62 @@ func TestAServiceAndItsLogReportOneStep(t *testing.T) {
 		})
 	}
 	playRentals(t, feature.LoggedActions, []rentalCase{{"two steps at earlier levels", "rental", "begin" + called + logged, "", "pay"}})
+}
+
+func TestALineOfALogFindsItsOwnStep(t *testing.T) {
+	// called and logged make steps of the service shop, and lines of its log.
+	called := func(steps ...string) string { return "; " + strings.Join(steps, " service=shop; ") + " service=shop" }
+	logged := func(lines ...string) (script string) {
+		for i, line := range lines {
+			script += called(fmt.Sprintf("%s log=plain at=a/%d", line, i+1))
+		}
+		return script
+	}
+	const opened = "begin; open data=b:10 t=2s"
+	puts := called("put data=n:1,b:11 t=10.101s", "put data=n:2,b:13 t=10.107s")
+	lines := logged("put data=n:1,b:11 t=10.106s", "put data=n:2,b:13 t=10.112s")
+	amounts := called("put data=n:1 t=10.101s", "put data=n:2 t=10.107s")
+	for _, tt := range []struct {
+		name, file, script, want string
+		steps                    uint64
+	}{
+		{"by its data", "till", opened + puts + lines, "", 4},
+		{"when the log is read first", "till", opened + lines + puts, "", 4},
+		{"when the log lacks a line", "till", opened + puts + logged("put data=n:2,b:13 t=10.102s"), "", 4},
+		{"by its order", "rental", "begin" + called("charge t=10.1s", "charge t=11.01s") + logged("charge t=10.7s", "charge t=11.61s"), "", 3},
+		{"a fault in both", "till", opened + called("put data=n:1,b:12 t=10.1s") + logged("put data=n:1,b:12 t=10.2s"), "adds", 3},
+		{"values that only the log has", "till", opened + called("put data=n:1 t=10.1s") + logged("put data=b:12 t=10.2s"), "adds", 3},
+		{"values that may be of another step", "till", opened + amounts + logged("put data=b:13 t=10.112s"), "", 4},
+		{
+			"values that differ", "till",
+			opened + puts + called("put data=n:1,b:14 t=20s") + logged("put data=n:1,b:11 t=10.106s", "put data=n:2,b:99 t=10.112s"), "(lacks)", 5,
+		},
+		{
+			"a rounded amount", "rental",
+			"begin; charge n=10 t=2s" + called("credit n=9.99 t=10.1s") + logged("credit n=10 t=10.2s"), "(lacks)", 3,
+		},
+		{
+			"a log that begins within a cycle", "rental",
+			"begin; pay t=2s" + called("lend t=10.1s", "return t=10.3s", "lend t=10.5s", "return t=10.7s") + logged("lend t=10.51s", "return t=10.71s"), "", 6,
+		},
+		{
+			"what may be a second step excuses a fault", "rental",
+			"begin; charge n=5 t=10.1s by=a; credit n=10 t=20s" + logged("charge n=5 t=10.2s by=b"), "(lacks) (excused)", 3,
+		},
+		{
+			"but not one that it cannot explain", "rental",
+			"begin; charge n=5 t=10.1s by=a; close t=20s" + logged("charge n=5 t=10.2s by=b"), "close (lacks)", 3,
+		},
+		{"nor does one that is sure", "rental", "begin" + called("charge n=5 t=10.1s", "credit n=10 t=20s") + logged("charge n=5 t=10.2s"), "covered", 3},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRental(t, tt.file, feature.LoggedActions)
+			r.play(tt.script)
+			if got, steps := r.outcome(), r.shard.loadRecord(rentalKey).Live.Seq; got != tt.want || steps != tt.steps {
+				t.Errorf("got %q and %d steps, want %q and %d", got, steps, tt.want, tt.steps)
+			}
+		})
+	}
 }
 
 func TestAStepDatedBeforeTheBeginning(t *testing.T) {

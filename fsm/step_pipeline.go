@@ -108,6 +108,9 @@ func (p *stepPipeline) take(req *judge.StepRequest) machine.Result {
 	// 6. Revise the verdicts of the other steps: commit the replay of a late step, or look for an order with fewer faults (this file). Then
 	// end the excused deadlines that the step has met, and excuse the faults that the causes of held steps would explain.
 	withdrawn := p.reviseOthers(&judged)
+	if at.sameEvent.MayBeSecond {
+		p.shard.missingSteps().recordStep(p.cmd, missingstep.Merged, req.Arrived)
+	}
 	if judged.seq != 0 {
 		p.judge.EndMetDeadlines(p.rec, p.version, judged.seq, possibleBefore)
 		p.shard.missingSteps().recordAwaitedCauses(p.rec, req.ID)

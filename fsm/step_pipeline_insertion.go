@@ -47,7 +47,7 @@ type insertionPoint struct {
 	overtaken        judge.OvertakenSteps
 	nearerSavedState *statev1.SavedState
 	// sameEvent names the stored step that tells of the same event as the new one, if there is such a step.
-	sameEvent sameEventStep
+	sameEvent judge.Pairing
 	// missingStep is set if the instance has recorded the new step as missing, before it arrived after all. It describes that entry.
 	missingStep *judge.ArrivedMissingStep
 }
@@ -111,7 +111,7 @@ func (p *stepPipeline) insertionByEvidence(req *judge.StepRequest) (at insertion
 		return at
 	}
 	at.sameEvent, at.untimed = p.compareWithUntimed(req)
-	if at.sameEvent.seq != 0 {
+	if at.sameEvent.Seq != 0 {
 		at.kind = besideSameEvent
 		return at
 	}
@@ -140,7 +140,7 @@ func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *judge.StepReq
 	if at.mayReplay || p.judge.DoubtsLearnedOrder(p.version) {
 		at = p.findSameEventStep(at, req)
 	}
-	if at.sameEvent.seq != 0 {
+	if at.sameEvent.Seq != 0 {
 		return at
 	}
 	in, version := p.in, p.version
@@ -222,7 +222,7 @@ type overtakenByUntimedStep struct{ overtaken, beyondTolerance bool }
 // compareWithUntimed is for an instance that gets both records from a source, and steps without an event time from programs. It compares a
 // new request of either kind with the stored steps of the other. It returns the stored step of the same event, if any, and for a source's
 // record, whether steps without an event time have arrived since the record's event. Both results are zero for any other request.
-func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEventStep, by overtakenByUntimedStep) {
+func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found judge.Pairing, by overtakenByUntimedStep) {
 	rec, in, version := p.rec, p.in, p.version
 	ofService := !req.Sourced && cmp.Or(req.EventTime, req.DatedAt) == 0 && rec.Positions != nil
 	ofRecord := req.Sourced && req.EventTime != 0 && rec.SharedWithService()
@@ -235,15 +235,10 @@ func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEve
 	next := p.judge.RequestedStep(version, in, p.cmd, req)
 	if ofService {
 		next.EventTime = req.Arrived
-		found.seq = version.SameEventStepOf(in, &next, p.entry.Level)
-	} else {
-		found.seq, by = p.scanUntimedSteps(&next)
+		return version.FindPairing(in, &next, p.entry.Level), by
 	}
-	if found.seq != 0 {
-		stored := in.History.At(found.seq)
-		found.differs = version.RuleSet.Differ(stored.T.Action, stored.Data, req.Data)
-	}
-	return found, by
+	seq, by := p.scanUntimedSteps(&next)
+	return version.PairingWith(in, seq, &next, p.entry.Level), by
 }
 
 // scanUntimedSteps compares a new step from a source, the parameter next, with the stored steps that have no event time and may have

@@ -113,17 +113,6 @@ func (p *stepPipeline) judgeAsBeginning(at insertionPoint, req *judge.StepReques
 // A program and a source may both tell of one event. The two requests then make one step: the program knows the action, and the source
 // knows when it happened. A step is merged with one other at most, so a second payment stays a second step.
 
-// sameEventStep names the stored step that tells of the same event as a new request, as when a service reports a payment and its database
-// shows the row as paid.
-type sameEventStep struct {
-	// seq is the sequence number of the stored step that tells of the same event, and 0 if there is none.
-	seq uint64
-	// differs is set if the stored step and the request have different values in a field that the specification declares.
-	differs bool
-	// guessed is set if the two may also be one action that was taken twice: one is from a log, and they do not name the same service.
-	guessed bool
-}
-
 // findSameEventStep looks for a stored step that tells of the same event as a request. It returns the given insertion point, changed to
 // that step if there is one. There can be one only if both a program and a source report on the instance. Whether they do is recorded in
 // the order evidence of the returned point, for the next step to look at.
@@ -136,14 +125,13 @@ func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepReque
 		return at
 	}
 	next := p.judge.RequestedStep(version, in, p.cmd, req)
-	seq := version.SameEventStepOf(in, &next, p.entry.Level)
+	at.sameEvent = version.FindPairing(in, &next, p.entry.Level)
+	seq := at.sameEvent.Seq
 	if seq == 0 {
 		return at
 	}
 	stored := in.History.At(seq)
 	at.kind = asSameEvent
-	at.sameEvent = sameEventStep{seq: seq, differs: version.RuleSet.Differ(cmp.Or(next.T.Action, stored.T.Action), stored.Data, next.Data)}
-	at.sameEvent.guessed = (stored.IsLoggedAction() || next.IsLoggedAction()) && !stored.Stamp.SameService(next.Stamp)
 	// If rules read previous values, a stored step that no replay may cross is not merged: the merged step would let a replay cross it.
 	crossesBarrier := version.RuleSet.Follows() && stored.HasFlag(judge.ReplayBarrier)
 	if seq == 1 || crossesBarrier || !at.mayReplay {
@@ -155,10 +143,12 @@ func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepReque
 // judgeAsSameEvent merges a request with the stored step of the same event, in a draft of their instance, and judges the merged step. If
 // the replay fails, the result asks for another insertion point.
 func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *judge.StepRequest) stepInsertionResult {
-	in, seq := p.in, at.sameEvent.seq
+	in, seq := p.in, at.sameEvent.Seq
 	next := p.judge.RequestedStep(p.version, in, p.cmd, req)
 	draft := in.DraftWithout(at.missingStep)
-	draft.History.Set(seq, p.judge.MergeSameEvent(in.History.At(seq), &next, in.Seq))
+	merged := p.judge.MergeSameEvent(in.History.At(seq), &next, in.Seq)
+	merged.Data = merged.Data.LeavingOut(at.sameEvent.Unknown)
+	draft.History.Set(seq, merged)
 	from := in.FirstRankFrom(seq)
 	if at.missingStep != nil {
 		from = min(from, at.overtaken.Rank)
@@ -172,11 +162,11 @@ func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *judge.StepReques
 }
 
 // countIfInDoubt counts a request as not checked if the stored step of the same event has other data, or may be of another event.
-func (p *stepPipeline) countIfInDoubt(sameEvent sameEventStep) {
+func (p *stepPipeline) countIfInDoubt(sameEvent judge.Pairing) {
 	switch {
-	case sameEvent.differs:
+	case sameEvent.Differs:
 		p.shard.countDropped(p.rec.Key, p.rec, p.cmd, judge.ObservationEffect(ledger.DataDiffers))
-	case sameEvent.guessed:
+	case sameEvent.Guessed:
 		p.shard.countDropped(p.rec.Key, p.rec, p.cmd, judge.ObservationEffect(ledger.Merged))
 	}
 }
@@ -186,14 +176,14 @@ func (p *stepPipeline) countIfInDoubt(sameEvent sameEventStep) {
 // counts as a dropped step that is not checked.
 func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRequest) stepInsertionResult {
 	p.countIfInDoubt(at.sameEvent)
-	st, action := *p.in.History.At(at.sameEvent.seq), p.cmd.GetAction()
+	st, action := *p.in.History.At(at.sameEvent.Seq), p.cmd.GetAction()
 	st.Flags |= judge.ReportedTwice | judge.MixedReporters
 	checked := action == "" || action == st.T.Action
 	// An adoption keeps the request's data: if the true beginning arrives later, the adoption becomes an ordinary step, which needs it.
 	if st.Kind == judge.StepAdopted {
 		st.Data, checked = p.judge.MergeData(st.Data, req.Data), len(p.version.TransitionsFor(action, st.T.To)) > 0
 	}
-	p.in.History.Set(at.sameEvent.seq, st)
+	p.in.History.Set(at.sameEvent.Seq, st)
 	p.shard.storeRecord(p.rec)
 	if !checked {
 		return p.dropLate(req)

@@ -46,7 +46,7 @@ var uncheckedTexts = map[ledger.Outcome]string{
 	ledger.MaybeErased:    "The step is dropped, and counts as not checked: it may belong to an instance that was erased.",
 	ledger.MaybeRepeated:  "The step is dropped, and counts as not checked: its row may have counted before.",
 	ledger.TooLate:        "The step came too late to take its place, so its order is not checked: send steps sooner.",
-	ledger.DataDiffers:    "A service and a source have reported the step with different data. Spex has checked the values of only one of them.",
+	ledger.DataDiffers:    "A service and a source have reported the step with different data. Spex has not checked all of their values.",
 	ledger.DeletedEarly:   "The instance is deleted, and its open deadline or timeout is not checked.",
 	ledger.SameState:      "The step only repeats the state, and is not checked: name its action, which rules need.",
 	ledger.Merged:         "A service and a log have reported the action at nearly one time. Spex has taken that for one step, but it may be two.",

@@ -2,10 +2,8 @@ package judge
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/spexio/spex/fsm/machine"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -144,60 +142,4 @@ func (sv *SpecVersionState) savedStateIntervalAt(age uint64) uint64 {
 		return sv.savedStateInterval()
 	}
 	return 2 * MaxSavedApart
-}
-
-// SameEventStepOf returns the sequence number of the recent stored step that may tell of the same event as a new step (the parameter next),
-// or 0. One of the two must be from a source and the other from a program, and their times within the clock tolerance. Of several, it takes
-// the nearest in time.
-func (sv *SpecVersionState) SameEventStepOf(in *Instance, next *Step, level uint32) (sameEvent uint64) {
-	h, at, nearest := &in.History, next.Happened(), sv.TimeSettings.Tolerance
-	oldest := h.ScanStartSince(max(at, 0)-nearest, MaxReplayed)
-	for seq := in.Seq; at != 0 && seq >= oldest; seq-- {
-		st := h.At(seq)
-		if st.Flags == 0 || seq == 1 && st.Kind != StepAdopted {
-			continue
-		}
-		apart := max(st.Happened()-at, at-st.Happened())
-		apart = minTimeApart(apart, st, next)
-		if st.IsDatedByArrival() && st.Happened() > at && st.T.From != st.T.To { // the call may have come long after its commit
-			apart = min(apart, sv.TimeSettings.Tolerance)
-		}
-		if st.HasFlag(ReportedTwice) || st.isImplied() || st.HasFlag(FromSource) == next.HasFlag(FromSource) || apart < 0 || apart > nearest {
-			continue
-		}
-		record, reported := st, next
-		if next.HasFlag(FromSource) {
-			record, reported = next, st
-		}
-		if sv.SameEvent(record, reported, level) {
-			sameEvent, nearest = seq, apart
-		}
-	}
-	return sameEvent
-}
-
-// SameEvent reports whether a step from a source (the parameter record) may tell of the same event as a step from a program (the parameter
-// reported). It compares their actions, states and data, and not their times.
-func (sv *SpecVersionState) SameEvent(record, reported *Step, level uint32) bool {
-	r, t := record.requestedTransition(), reported.requestedTransition()
-	switch {
-	case t.Action == "", r.To != "" && t.To != "" && r.To != t.To:
-		return false
-	// An action that always keeps the state, such as a refund, may happen many times, and only its data tells one from the next.
-	case sv.Table().OnlyStays(t.Action) && sv.RuleSet.Differ(t.Action, record.Data, reported.Data):
-		return false
-	case r.Action != "":
-		return r.Action == t.Action && (record.Database != 0 || level >= feature.LoggedActions)
-	case r.From == r.To:
-		return false
-	case t.To != "":
-		return true
-	}
-	return slices.ContainsFunc(sv.TransitionsFor(t.Action, r.To), func(specified model.Transition) bool { return specified.From != specified.To })
-}
-
-// IsLoggedAction reports whether the step is a record of a log or topic that names its action. Unlike the change of a table, such a record
-// need not tell of a service's step with that action: another service may have taken the action again.
-func (st *Step) IsLoggedAction() bool {
-	return st.HasFlag(FromSource) && st.Database == 0 && st.requestedTransition().Action != ""
 }

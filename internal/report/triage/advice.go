@@ -344,7 +344,7 @@ var guides = map[string]guide{
 	Merged: {
 		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",
 		title: "a service and a log have reported one action", clause: "{amount} reported by both a service and a log",
-		advice: "Report each action in one way, or name the same service in the client and in the mapping of its log.", more: thenMark,
+		advice: "Report each action in one way, or name the same service and replica in the client and in the mapping of its log.", more: thenMark,
 	},
 	DataDiffers: {
 		task: taskReport, group: groupReporter, marks: eventMarks, unit: "step",

@@ -109,7 +109,7 @@ var droppedTexts = map[string]string{
 	OutOfOrder:    "Ingest has dropped %s that came after later ones or had a used position: put the records in order, and see 'spex ingest --read-again'.",
 	TooLate:       "Spex has not checked %s that arrived too late to be put in order: send steps sooner, and give each an event time.",
 	Merged:        "Spex has taken %s of a service and a log for one step each. If the action did happen twice, that is not checked.",
-	DataDiffers:   "A service and a source have reported %s with different data. Spex has checked the values of only one of them.",
+	DataDiffers:   "A service and a source have reported %s with different data. Spex has not checked all of their values.",
 	Dropped:       "Clients have dropped %s, for example because a queue was full. If a client has not named their instances, these may seem to deviate.",
 	MaybeErased:   "Ingest has dropped %s that may be of erased instances.",
 	MaybeRepeated: "Ingest has dropped %s whose rows may have counted before: set REPLICA IDENTITY FULL on their table.",

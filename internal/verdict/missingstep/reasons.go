@@ -19,6 +19,8 @@ const (
 	ExportStart = "export_start"
 	// EqualTimes is for the rows of an export that a learned model has judged in one of several possible orders.
 	EqualTimes = "equal_times"
+	// Merged is for a report that Spex has taken for that of a stored step, although it may tell of a second one.
+	Merged = "merged"
 )
 
 // Why rules have not seen a step, although the instance has no entry for a missing step. The values are stored, and users see them.
@@ -61,6 +63,10 @@ var reasonTexts = map[string]struct{ why, cure string }{
 		"give --adopt if instances began before the export, or --complete if it has the beginning of each",
 	},
 	EqualTimes: {"has the time of other rows, and may have happened in another order", "name a column that numbers the rows, with --sequence"},
+	Merged: {
+		"may have been taken for another one, which a service or its log has reported at nearly the same time",
+		"report each action in one way, or give it the same service, replica and data in both",
+	},
 	Adoption: {
 		"may have happened before the instance was adopted",
 		"begin new instances instead of adopting them: in a mapping, set 'begins'. For an older instance, see docs/verdicts.md#adopted-instances",

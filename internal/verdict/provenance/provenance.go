@@ -173,6 +173,13 @@ func (s Stamp) SameService(other Stamp) bool {
 	return service != "" && service == otherService
 }
 
+// OtherSender reports whether two steps name different services, or different replicas.
+func (s Stamp) OtherSender(other Stamp) bool {
+	a, b := s.Fields(), other.Fields()
+	differ := func(x, y string) bool { return x != "" && y != "" && x != y }
+	return differ(a.Service, b.Service) || differ(a.Replica, b.Replica)
+}
+
 // SameThread reports whether two steps name one thread of one sender, or have one that Spex has given them.
 func (s Stamp) SameThread(other Stamp) bool {
 	service, replica := s.sender()

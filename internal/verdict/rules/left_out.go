@@ -42,3 +42,16 @@ func (d Data) WithLeftOut(other Data) Data {
 	fields[spec.LeftOutKey] = spec.LeftOutList(slices.Concat(spec.LeftOutNames(own), spec.LeftOutNames(more)))
 	return DataOf(fields)
 }
+
+// LeavingOut returns d with the values of some fields unknown.
+func (d Data) LeavingOut(names []string) Data {
+	if len(names) == 0 {
+		return d
+	}
+	fields := maps.Collect(d.All())
+	for _, name := range names {
+		delete(fields, name)
+	}
+	fields[spec.LeftOutKey] = spec.LeftOutList(slices.Concat(spec.LeftOutNames(fields[spec.LeftOutKey]), names))
+	return DataOf(fields)
+}

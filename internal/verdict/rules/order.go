@@ -116,11 +116,14 @@ func (s *Set) hasKey(st *Step, f *typesv1.Finding) bool {
 	return why == nil && slices.Equal(shortKey(key), f.Key)
 }
 
-// Differ reports whether a and b, the data of two reports of the same step, give a declared field different values. It returns false if no
-// rule concerns the action. Fields that hold times are ignored, since clocks differ.
-func (s *Set) Differ(action string, a, b Data) bool {
+// Differ reports whether a and b, the data of two reports of the same step, have disputed fields.
+func (s *Set) Differ(action string, a, b Data) bool { return len(s.Disputed(action, a, b)) > 0 }
+
+// Disputed returns the declared fields to which a and b, the data of two reports of the same step, give different values. There are none if
+// no rule concerns the action. Fields that hold times are ignored, since clocks differ.
+func (s *Set) Disputed(action string, a, b Data) (fields []string) {
 	if len(s.byAction[action]) == 0 && !s.Follows() {
-		return false
+		return nil
 	}
 	for field, text := range a.All() {
 		kind, declared := s.types[field]
@@ -134,8 +137,19 @@ func (s *Set) Differ(action string, a, b Data) bool {
 		v, valid := parse(kind, text)
 		w, otherValid := parse(kind, other)
 		if !valid || !otherValid || v != w {
-			return true
+			fields = append(fields, field)
 		}
 	}
-	return false
+	return fields
+}
+
+// Added returns the declared fields that more has, and d lacks.
+func (s *Set) Added(d, more Data) (fields []string) {
+	for field := range more.All() {
+		_, declared := s.types[field]
+		if _, told := d.get(field); declared && !told {
+			fields = append(fields, field)
+		}
+	}
+	return fields
 }
