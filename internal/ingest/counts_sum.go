@@ -33,6 +33,10 @@ func (c Counts) After(earlier Counts) Counts {
 		conformance[name] += count
 	}
 	c.Conformance = conformance
+	faults := Faults{}
+	maps.Copy(faults, c.Faults)
+	maps.Copy(faults, earlier.Faults)
+	c.Faults = faults
 	c.Specs = slices.Clone(c.Specs)
 	for _, name := range earlier.Specs {
 		if !slices.Contains(c.Specs, name) {

@@ -165,7 +165,7 @@ func New(o Options) (*Pipeline, error) {
 	}
 	p := &Pipeline{
 		Options: o, queue: newQueue(), mapper: o.Mapping.NewMapper(), badLog: rate.NewLimiter(rate.Every(badEvery), badBurst),
-		counts: Counts{Conformance: map[string]int64{}}, said: map[obstacleKind]time.Time{}, warned: map[string]bool{},
+		counts: Counts{Conformance: map[string]int64{}, Faults: Faults{}}, said: map[obstacleKind]time.Time{}, warned: map[string]bool{},
 		noted: map[string]bool{}, readings: readings{mapping: o.Mapping, spans: map[string]span{}, owed: map[string]debt{}},
 	}
 	p.readings.severalStreams = o.Mapping.Source.Abilities().SeveralStreams && o.Export == nil

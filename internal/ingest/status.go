@@ -53,6 +53,8 @@ type Counts struct {
 	Replaced, Kept int64
 	// Conformance counts the steps that this run has added to histories.
 	Conformance map[string]int64
+	// Faults has what was wrong with those that were forbidden.
+	Faults Faults
 	// Specs has the specifications that the steps may be of.
 	Specs []string
 	// Source is the last status of the source.
@@ -110,7 +112,7 @@ func (p *Pipeline) Counts() Counts {
 	c := p.counts
 	c.Specs = p.specNames()
 	p.books.fill(&c)
-	c.Conformance = maps.Clone(c.Conformance)
+	c.Conformance, c.Faults = maps.Clone(c.Conformance), maps.Clone(c.Faults)
 	first := cmp.Or(p.waits[:]...)
 	c.WaitsFor, c.WaitsForShard = first.text, first.shard
 	c.Source.GapReason = p.gapReason
@@ -170,6 +172,7 @@ func (p *Pipeline) countResults(batch []item, results []*spexv1.TransitionResult
 			}
 			if c.Effects[effect]++; effect < typesv1.Effect_EFFECT_UNCHANGED {
 				c.Conformance[r.Conformance]++
+				c.Faults.add(r)
 			}
 		}
 	})

@@ -31,6 +31,7 @@ import (
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/wire/capacity"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 type ingestOptions struct {
@@ -217,7 +218,7 @@ func runIngest(ctx context.Context, a *cli.App, args []string, o ingestOptions) 
 		}
 		var verdict error
 		if err == nil {
-			verdict = o.judge(summary, standing, before)
+			verdict = o.judge(summary, counts.Faults, standing, before)
 		} else {
 			_ = standing.Fail("the input was not stored to its end") // err says more
 		}
@@ -232,7 +233,7 @@ func runIngest(ctx context.Context, a *cli.App, args []string, o ingestOptions) 
 }
 
 // judge returns the error of a run that fails the gate. before is the standing at its start.
-func (o ingestOptions) judge(s ingestJSON, standing, before view.Standing) error {
+func (o ingestOptions) judge(s ingestJSON, faults ingest.Faults, standing, before view.Standing) error {
 	unjudged := s.Refused + s.Waiting + s.Effects["unknown"] + s.Effects["forgotten"] + s.Effects["maybe_erased"] + s.Effects["maybe_repeated"]
 	if o.gates.Any() && s.Steps == unjudged {
 		return standing.Fail("nothing was checked: no record became a step")
@@ -243,7 +244,9 @@ func (o ingestOptions) judge(s ingestJSON, standing, before view.Standing) error
 	if s.Refused > 0 && !o.readAgain { // a second reading replaces steps, so the counts need not grow
 		standing.RefusedSince = &before
 	}
-	return standing.Check(o.gates, before.Since())
+	// A deviation does not grow if a service has reported the faulty step before.
+	grown := before.Since()
+	return standing.Check(o.gates, func(d *spexv1.DeviationInfo) bool { return grown(d) || faults.Has(d) })
 }
 
 func (o ingestOptions) mapping(a *cli.App, args []string) (*mapping.Mapping, error) {
