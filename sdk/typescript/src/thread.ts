@@ -15,20 +15,30 @@ const before = new AsyncLocalStorage<{ thread: Thread; step: number }>();
 const { nextTick } = process;
 /** The thread of the last step, until the event loop runs its next callback. */
 let ofThisCallback: Thread | undefined;
+/** Whether the promise reactions still run that were queued before the last step. They cannot have waited for it. */
+let amongEarlierReactions = false;
 let threads = 0;
 
 /**
  * Returns the name of the thread that takes the next step. The step continues a thread if its code descends from the last
- * step of that thread, or else if the event loop has delivered nothing since that step. Otherwise it begins a thread.
+ * step of that thread, or else if it was queued after that step, and the event loop has delivered nothing since. Otherwise
+ * it begins a thread.
  */
 export function thisThread(): string {
   const last = before.getStore();
   const inherited = last?.step === last?.thread.steps ? last?.thread : undefined;
-  const thread = inherited ?? ofThisCallback ?? { name: `${THIS_PROCESS}#${(++threads).toString(36)}`, steps: 0 };
+  const awaited = amongEarlierReactions ? undefined : ofThisCallback;
+  const thread = inherited ?? awaited ?? { name: `${THIS_PROCESS}#${(++threads).toString(36)}`, steps: 0 };
   before.enterWith({ thread, step: ++thread.steps });
   if (!ofThisCallback) void Promise.resolve().then(() => nextTick(endCallback)); // after all pending promises
+  if (!amongEarlierReactions) void Promise.resolve().then(endEarlierReactions);
   ofThisCallback = thread;
+  amongEarlierReactions = true;
   return thread.name;
+}
+
+function endEarlierReactions(): void {
+  amongEarlierReactions = false;
 }
 
 function endCallback(): void {

@@ -43,3 +43,29 @@ test("concurrent handlers are different threads, also after a step of their pare
   });
   assert.deepEqual(afterParent, ["checkout pay", "ship"]);
 });
+
+test("handlers that one promise wakes are different threads, and each goes on as one", async () => {
+  const threads = await threadsOf((step) => {
+    const flushed = setImmediate();
+    const handle = async (first: string, second: string) => {
+      await flushed;
+      step(first);
+      await Promise.resolve();
+      step(second);
+    };
+    return Promise.all([handle("pay", "pack"), handle("cancel", "refund")]);
+  });
+  assert.deepEqual(threads, ["pay pack", "cancel refund"]);
+});
+
+test("calls that await one settled promise in turn are one thread", async () => {
+  const ready = Promise.resolve();
+  const threads = await threadsOf(async (step) => {
+    const handle = async (action: string) => {
+      await ready;
+      step(action);
+    };
+    for (const action of ["pay", "pack", "ship"]) await handle(action);
+  });
+  assert.deepEqual(threads, ["pay pack ship"]);
+});
