@@ -156,6 +156,22 @@ func TestALineOfALogFindsItsOwnStep(t *testing.T) {
 	}
 }
 
+func TestARecordWithoutATimeHasNoOrderWithAService(t *testing.T) {
+	const paid, closed = "begin; pay t=2s", "begin; pay t=2s; close t=20s"
+	playRentals(t, feature.UntimedRecords, []rentalCase{
+		{"it fits earlier", "rental", closed + "; lend at=a/1 log=plain; return at=a/2 log=plain", "(lacks)", "lend"},
+		{"the service has sent no times", "rental", "begin; pay; close; lend at=a/1 log=plain", "(lacks)", "lend"},
+		{"it has a position", "rental", closed + "; lend at=row/1 log=plain", "(lacks)", "lend"},
+		{"it may be the step of the service", "rental", paid + "; pay at=a/1 log=plain", "(lacks)", "pay"},
+		{"it explains a step of the service", "rental", "begin; close t=20s; pay at=a/1 log=plain", "(lacks) (excused)", "close pay"},
+		{"it explains a broken rule", "rental", "begin; credit n=1 t=20s; charge n=1 at=a/1 log=plain", "(lacks) (excused)", "covered"},
+		{"it may count twice", "rental", "begin; charge n=2 t=2s; credit n=1 t=3s; credit n=1 at=a/1 log=plain; credit n=1", "(lacks)", "covered"},
+		{"it fits at the end", "rental", paid + "; lend at=a/1 log=plain; return at=a/2 log=plain; close", "", "-"},
+		{"it fits nowhere", "rental", closed + "; return at=a/1 log=plain", "return", "return"},
+		{"a service has only begun the instance", "rental", "begin; pay at=a/1 log=plain; close at=a/2 log=plain; lend at=a/3 log=plain", "lend", "lend"},
+	})
+}
+
 func TestAStepDatedBeforeTheBeginning(t *testing.T) {
 	playRentals(t, feature.Misdated, []rentalCase{
 		{"clears nothing", "rental", "begin; close t=20s; pay t=-5h", "close pay (time)", "(time)"},

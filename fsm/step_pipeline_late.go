@@ -280,3 +280,10 @@ func (p *stepPipeline) dropLate(req *judge.StepRequest) stepInsertionResult {
 	p.shard.countUninserted(p.rec, p.cmd)
 	return noStep(judge.EffectOutOfOrder)
 }
+
+// dropUndated is dropLate for a record without a time, which may have happened at any time until it arrived.
+func (p *stepPipeline) dropUndated(req *judge.StepRequest) stepInsertionResult {
+	p.shard.missingSteps().recordNotice(missingStepNotice{step: p.cmd, reason: missingstep.TooLate, arrived: req.Arrived, timeUnknown: true})
+	p.shard.countUninserted(p.rec, p.cmd)
+	return noStep(judge.EffectOutOfOrder)
+}

@@ -2,9 +2,11 @@ package judge
 
 import (
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -85,6 +87,36 @@ func (j *Judge) mayMeetTimeout(in *Instance, within int64, req *StepRequest) boo
 func (j *Judge) isUndatedRecord(req *StepRequest) bool {
 	undated := req.Sourced && req.EventTime == 0 && !req.StepKind.afterGap()
 	return undated && j.Entry.Level >= feature.UntimedRecords
+}
+
+// MayPrecedeService reports whether c, a source's record without a time, may belong before a step of a service, and that matters: the record
+// has a fault at the end of the history, or that step has one, or rules would count both although they may be one event. The record may have
+// waited in its source while the service went on.
+func (j *Judge) MayPrecedeService(rec *InstanceRecord, version *SpecVersionState, c *statev1.Step, req *StepRequest) bool {
+	in, h := rec.Live, &rec.Live.History
+	isUndated := j.isUndatedRecord(req) && req.Database == 0 && MayMove(c)
+	if !isUndated || !rec.SharedWithService() || !j.ReordersSteps(version, in) {
+		return false
+	}
+	atEnd, err := j.PlanSteps(nil, rec.Key, version, in.State, c)
+	if err != nil || len(atEnd) == 0 {
+		return false
+	}
+	fits := len(atEnd) == 1 && j.FitsAtEnd(version, in, atEnd[0], req, false)
+	hasFault := !fits || in.HasFindings()
+	if hasFault && in.Missing.Has(missingstep.TooLate) { // an earlier record may have led to any state
+		return true
+	}
+	for _, seq := range h.UpTo(in.Latest(), MaxReplayed) {
+		st := h.At(seq)
+		ofService := st.Happened() != 0 && !st.HasFlag(FromSource) && st.T.From != ""
+		countsTwice := st.T.Action == c.GetAction() && version.RuleSet.Counts(st.T.Action)
+		matters := !fits || version.AtFault(st) || countsTwice
+		if ofService && matters && j.allowsIn(rec.Key, version, st.T.From, c) {
+			return true
+		}
+	}
+	return !fits && (in.Seq > MaxReplayed || !h.Has(1))
 }
 
 // excusesDeadlineOfUndated excuses f, a finding about a record without a time, if it is a missed deadline or a timeout that the timers have
