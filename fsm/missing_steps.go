@@ -539,16 +539,26 @@ func (m missingStepRecorder) doubtUnsettled(reports []*statev1.ReportRecord, sin
 			continue
 		}
 		seen[key] = true
-		rec := m.shard.loadRecord(key)
-		in := rec.Instance()
-		if in == nil || !in.HasFindings() || !rec.SharedWithService() {
-			continue
-		}
-		version := m.judge.Spec(in.Spec)
-		if late := lateStepsSince(in, since); late != nil && m.judge.ReordersSteps(version, in) {
-			late.MayLower = version.HasNegativeAmounts(in)
-			m.excuseBy(rec, version, in.Missing.With(late))
-		}
+		m.excuseByLateSteps(m.shard.loadRecord(key), since)
+	}
+}
+
+// excuseByLateSteps gives an instance the entry of lateStepsSince, if that explains one of its faults. rec may be nil.
+func (m missingStepRecorder) excuseByLateSteps(rec *judge.InstanceRecord, since int64) {
+	in := rec.Instance()
+	if in == nil || in.Deviations == nil || !rec.SharedWithService() {
+		return
+	}
+	version, late := m.judge.Spec(in.Spec), lateStepsSince(in, since)
+	if late == nil || !m.judge.ReordersSteps(version, in) {
+		return
+	}
+	late.MayLower = version.HasNegativeAmounts(in)
+	draft := *in
+	draft.Missing = in.Missing.With(late)
+	revision := m.judge.Revise(rec, version, &draft, in.History.Rank(late.Seq)+1)
+	if revision != nil && revision.ClearsFault(m.entry.Level) {
+		m.excuseBy(rec, version, draft.Missing)
 	}
 }
 

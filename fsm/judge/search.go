@@ -44,6 +44,11 @@ func (v *HistoryRevision) ChangesNothing() bool {
 	return sameOrder && !v.searchChangedState
 }
 
+// ClearsFault reports whether the revised history has fewer faults than the stored one.
+func (v *HistoryRevision) ClearsFault(level uint32) bool {
+	return v.Refused == nil && len(v.best.faults(v.version, level)) < len(v.old.faults(v.version, level))
+}
+
 // AddsNothing reports whether the newly arrived step seq turns out to be no step at its rank, as when its record in a source only names the
 // state that the instance had then.
 func (v *HistoryRevision) AddsNothing(seq uint64) bool {

@@ -288,7 +288,7 @@ func TestFindingsWaitThroughARestore(t *testing.T) {
 			cfg.AwaitRestore = true
 		}})
 		d.cl = d.cluster.Client()
-		opts := backup.RestoreOptions{Progress: silent}
+		opts := backup.RestoreOptions{Progress: silent, NothingLost: true} // otherwise a lost step could explain each finding
 		if _, err := backup.Restore(d.Context(), unfinished{d.cl}, dir, m.Name, opts); !errors.Is(err, context.Canceled) {
 			d.Fatal(err)
 		}
@@ -313,8 +313,8 @@ func TestFindingsWaitThroughARestore(t *testing.T) {
 		d.wantAlerts(2)
 		time.Sleep(2 * time.Minute)
 		got := d.messages()
-		slices.Sort(got)                                                                                            // shards have no order
-		if want := []string{"deviation bug 1", "not_checked  9", "rule_broken heavy 1"}; !slices.Equal(got, want) { // and the restore itself
+		slices.Sort(got) // shards have no order
+		if want := []string{"deviation bug 1", "rule_broken heavy 1"}; !slices.Equal(got, want) {
 			d.Errorf("the messages are %q, want %q", got, want)
 		}
 	})
