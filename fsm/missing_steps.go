@@ -160,7 +160,7 @@ func (m missingStepRecorder) excuseBy(rec *judge.InstanceRecord, version *judge.
 	case revision != nil && revision.Refused == nil:
 		revision.MissingReason = missing.Reason
 		m.judge.CommitRevision(rec, revision)
-	case first <= in.Seq:
+	case first <= in.Seq, in.BeganUndated():
 		x.WithdrawSteps(rec, missing)
 		x.UncheckPassedRules(rec, missing, first)
 	}
@@ -455,17 +455,36 @@ func (m missingStepRecorder) mayHaveLostBeginning(rec *judge.InstanceRecord, st 
 	if !m.active() || rec != nil && rec.Incarnation != 0 {
 		return false
 	}
-	r := m.shard.restore
-	lossy := r.State.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.mayLackStepsOf(machine.KeyOf(st.cmd.GetKey()))
-	byRestore := lossy && r.followedAt <= st.arrived && st.arrived < r.followedAt+unknownAfterRestore
-	byRecovery := r.recovery != nil && st.arrived < r.recovery.GetEnded()+unknownAfterRestore
-	if byRestore || byRecovery {
+	if m.shard.restore.mayLackInstance(machine.KeyOf(st.cmd.GetKey()), st.arrived) {
 		return true
 	}
 	return rec != nil && slices.ContainsFunc(rec.MissingBeforeInit, func(one *statev1.MissingStep) bool {
 		shared := len(one.Specs) == 0 || slices.ContainsFunc(one.Specs, scopeOf(st.cmd).Has)
 		return shared && slices.Contains(one.Actions, spec.Initialisation)
 	})
+}
+
+// lostBeforeBeginning returns the entry for the steps that a restore or a recovery may have lost together with an earlier beginning of the
+// live instance of rec, or nil. A program may begin a voucher before each step, and nothing tells its second beginning from a first one.
+// So this holds for a specification whose requests have been seen to repeat themselves. A source is read again, or reports a gap.
+func (m missingStepRecorder) lostBeforeBeginning(rec *judge.InstanceRecord, arrival judge.Arrival) *statev1.MissingStep {
+	in, restore := rec.Live, &m.shard.restore
+	beganSince := in.CreatedAt >= restore.Ended && restore.mayLackInstance(rec.Key, in.CreatedAt)
+	if !beganSince || m.entry.Level < feature.SecondBeginnings || in.Missing.Has(missingstep.Restore) {
+		return nil
+	}
+	onlyOfSources := !rec.SharedWithService() || rec.Positions == nil && arrival.Position != nil
+	if onlyOfSources || in.Rules.GetEventClock() || in.Adopted {
+		return nil
+	}
+	changedNothing := func(e *ledger.Entry) bool {
+		outcome, isOutcome := e.Outcome()
+		return isOutcome && outcome == ledger.Unchanged
+	}
+	if !slices.ContainsFunc(m.judge.Ledger.Of(rec.Key.Namespace, in.Spec.Name), changedNothing) {
+		return nil
+	}
+	return &statev1.MissingStep{Reason: missingstep.Restore, Until: restore.Ended, Seq: 1, MayLower: m.judge.Spec(in.Spec).HasNegativeAmounts(in)}
 }
 
 // recordRestored gives an instance a missing step that stands for any steps that a restore or a recovery may have lost, and reports whether
@@ -505,6 +524,60 @@ func (m missingStepRecorder) recordRestored(rec *judge.InstanceRecord) (recorded
 	})
 	m.mergeIfTooMany(version, in)
 	return true
+}
+
+// doubtUnsettled goes through the instances with a report in a restored backup that is newer than since. Their findings had not settled, so
+// a late step that would have withdrawn them may be among the lost ones.
+func (m missingStepRecorder) doubtUnsettled(reports []*statev1.ReportRecord, since int64) {
+	if m.entry.Level < feature.UnsettledRestored {
+		return
+	}
+	seen := map[machine.Key]bool{}
+	for _, r := range reports {
+		key := machine.StepRefOf(r.GetStep()).Key
+		if r.GetTime() <= since || seen[key] || !m.shard.restore.mayLackStepsOf(key) {
+			continue
+		}
+		seen[key] = true
+		m.excuseByLateSteps(m.shard.loadRecord(key), since)
+	}
+}
+
+// excuseByLateSteps gives an instance the entry of lateStepsSince, if that explains one of its faults. rec may be nil.
+func (m missingStepRecorder) excuseByLateSteps(rec *judge.InstanceRecord, since int64) {
+	in := rec.Instance()
+	if in == nil || in.Deviations == nil || !rec.SharedWithService() {
+		return
+	}
+	version, late := m.judge.Spec(in.Spec), lateStepsSince(in, since)
+	if late == nil || !m.judge.ReordersSteps(version, in) {
+		return
+	}
+	late.MayLower = version.HasNegativeAmounts(in)
+	draft := *in
+	draft.Missing = in.Missing.With(late)
+	revision := m.judge.Revise(rec, version, &draft, in.History.Rank(late.Seq)+1)
+	if revision != nil && revision.ClearsFault(m.entry.Level) {
+		m.excuseBy(rec, version, draft.Missing)
+	}
+}
+
+// lateStepsSince returns the entry for any steps that happened before those that an instance has stored since a time, and were still on
+// their way. It returns nil if one thread took all these steps and the one before them, since nothing then shows another sender.
+func lateStepsSince(in *judge.Instance, since int64) *statev1.MissingStep {
+	h := &in.History
+	order := h.UpTo(in.Latest(), h.Len())
+	first := slices.IndexFunc(order, func(seq uint64) bool { return h.At(seq).Time > since })
+	if first < 0 {
+		return nil
+	}
+	order = order[max(first-1, 0):]
+	before, last := h.At(order[0]), h.At(in.Latest())
+	if !slices.ContainsFunc(order[1:], func(seq uint64) bool { return !h.At(seq).Stamp.SameThread(before.Stamp) }) {
+		return nil
+	}
+	from, until := before.TimelineStep(0, 0).NotAfter, last.TimelineStep(0, 0).NotAfter
+	return &statev1.MissingStep{Reason: missingstep.Restore, From: from, Until: max(from, until), Seq: order[0]}
 }
 
 // A skipped record is a record of a source that spex ingest could not map. In place of its step, ingest sends a command that records the

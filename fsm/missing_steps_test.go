@@ -116,6 +116,41 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 	}
 }
 
+func TestAProgramsStepIsMissingIfItOvertakesItsBeginning(t *testing.T) {
+	const early = "charge n=5 t=10s mode=adopt spec=rental; begin; "
+	playRentals(t, feature.AdoptionRaces, []rentalCase{
+		{"a rule that needs it", "rental", early + "credit n=5 t=20s", "(lacks) (excused)", "covered"},
+		{"a fault that it does not explain", "rental", early + "lend t=20s", "lend (lacks)", "lend"},
+	})
+}
+
+func TestARestoreMayLoseALateStep(t *testing.T) {
+	playRentals(t, feature.UnsettledRestored, []rentalCase{
+		{"a finding that had not settled", "rental", "begin; lend t=20s thread=2; restore_with_feed", "(lacks) (excused)", "lend (lacks)"},
+		{"one thread", "rental", "begin; insure t=5s; minutes_later; lend t=20s; restore_with_feed", "lend (lacks)", "lend (lacks)"},
+		{"a finding that had settled", "rental", "begin; lend t=20s thread=2; minutes_later; restore_with_feed", "lend (lacks)", "lend (lacks)"},
+		{"a fault that no late step explains", "rental", "begin; insure t=10s; insure t=20s thread=2; restore_with_feed", "once (lacks)", "once (lacks)"},
+	})
+}
+
+func TestAnInstanceMayBeginASecondTimeAfterARestore(t *testing.T) {
+	const excused, once = "(lacks) (excused)", "- mode=begins spec=rental t=10m10s; "
+	const again = once + once // the ledger shows that this program repeats its beginnings
+	week := strings.Repeat("wait; ", 8*7)
+	playRentals(t, feature.SecondBeginnings, []rentalCase{
+		{"a step that needs lost ones", "rental", "restore; " + again + "return t=10m11s", excused, "return"},
+		{"a rule", "rental", "restore; " + again + "credit n=5 t=10m11s", excused, "covered"},
+		{"a program that begins once", "rental", "restore; " + once + "close t=10m11s", "close", "close"},
+		{"after a recovery", "rental", "recover; " + again + "close t=10m11s", excused, "close"},
+		{"a learned model", "sealed", "restore; " + again + "close t=10m11s", excused, "close"},
+		{"a correct instance", "rental", "restore; " + again + "pay t=10m11s; close t=10m12s", "", "-"},
+		{"a fault that no lost step explains", "rental", "restore; " + again + "pay t=10m11s; pay t=10m12s", "pay (lacks)", "pay"},
+		{"a planned move", "rental", "move; " + again + "close t=10m11s", "close", ""},
+		{"a source is read again", "rental", "restore; close t=10m10s at=log/1 mode=begins log=whole spec=rental", "close", ""},
+		{"a week later", "rental", "restore; " + week + again + "close", "close timeout", ""},
+	})
+}
+
 func TestAMissingStepWithAnUnreadableTime(t *testing.T) {
 	const excused, marked = "(lacks) (excused)", "(lacks)"
 	// The scripts play three hours after the steps that they date in seconds.

@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/fsm/catalog"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/machine"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/model"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/verdict/reports"
@@ -509,6 +510,14 @@ func TestDeadlinesGoByEventTimes(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The instance has not left its state in any allowed way, so it owes the step all the same.
+func TestAForbiddenStepThatKeepsTheStateEndsNoTimeout(t *testing.T) {
+	playRentals(t, feature.OnlyAhead, []rentalCase{
+		{"no allowed step follows", "depot", "begin; pack t=5s; pay t=10s; wait", "pay soon timeout", ""},
+		{"an allowed step follows", "depot", "begin; pack t=5s; pay t=10s; ship t=20s; wait", "pay", ""},
+	})
 }
 
 func TestDeadlinesPassBehindEveryWatermark(t *testing.T) {

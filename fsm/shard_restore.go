@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/spec"
 	"github.com/spexio/spex/internal/storage/settings"
+	"github.com/spexio/spex/internal/verdict/timeline"
 	"github.com/spexio/spex/internal/wire/refusal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -80,6 +81,14 @@ func (r *backupRestoreState) mayLackStepsOf(key machine.Key) bool {
 	return r.State.GetStepsLost() && (len(only) == 0 || slices.ContainsFunc(only, has))
 }
 
+// mayLackInstance reports whether the shard assumes, at a time, that a recent restore or recovery may have lost the beginning of an
+// unknown instance.
+func (r *backupRestoreState) mayLackInstance(key machine.Key, at int64) bool {
+	lossy := r.State.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.mayLackStepsOf(key)
+	byRestore := lossy && r.followedAt <= at && at < r.followedAt+unknownAfterRestore
+	return byRestore || r.recovery != nil && at < r.recovery.GetEnded()+unknownAfterRestore
+}
+
 // Restored returns the newest restore of a backup that the shard has taken part in, with its phase, or nil if there was none.
 func (s *Shard) Restored() *statev1.Restore {
 	s.machine.Mu.RLock()
@@ -129,7 +138,9 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) machine.Result {
 	}
 	if completes {
 		s.resumeAfterRestore(res)
+		reports := s.restore.reports
 		s.publishRestoredReports()
+		s.missingSteps().doubtUnsettled(reports, next.GetTimeUnixNano()-int64(timeline.UsualDelay))
 		s.judge.ArrivalDelays.ObserveRestore(next.GetTimeUnixNano(), s.machine.Now)
 	}
 	s.judge.SoonestDeadline = 0

@@ -85,6 +85,9 @@ func (p *stepPipeline) take(req *judge.StepRequest) machine.Result {
 
 	// 3. Find where in the history the step belongs (step_pipeline_insertion.go). A later record that has only repeated a state may be a
 	// step after this one, so it is added first (step_pipeline_late.go).
+	if p.judge.MayPrecedeService(p.rec, p.version, p.cmd, req) {
+		return p.finish(p.dropUndated(req), req)
+	}
 	if p.heedsRepeats(req) {
 		happened := cmp.Or(req.EventTime, req.DatedAt)
 		if p.judge.IsAmongForgottenRepeats(p.version, p.in, happened, p.cmd) {
@@ -108,6 +111,9 @@ func (p *stepPipeline) take(req *judge.StepRequest) machine.Result {
 	// 6. Revise the verdicts of the other steps: commit the replay of a late step, or look for an order with fewer faults (this file). Then
 	// end the excused deadlines that the step has met, and excuse the faults that the causes of held steps would explain.
 	withdrawn := p.reviseOthers(&judged)
+	if at.sameEvent.MayBeSecond {
+		p.shard.missingSteps().recordStep(p.cmd, missingstep.Merged, req.Arrived)
+	}
 	if judged.seq != 0 {
 		p.judge.EndMetDeadlines(p.rec, p.version, judged.seq, possibleBefore)
 		p.shard.missingSteps().recordAwaitedCauses(p.rec, req.ID)

@@ -316,6 +316,10 @@ const (
 	StrayLosses = 14
 	// IDClashes: an instance remembers the beginnings that were refused for its identifier, and skips the steps that may be theirs.
 	IDClashes = 14
+	// SecondBeginnings: a program may begin an instance a second time after a restore, so the lost steps excuse what they could explain.
+	SecondBeginnings = 14
+	// UnsettledRestored: the steps that a restore has lost may be late ones, and excuse the findings that had not settled at the backup.
+	UnsettledRestored = 14
 	// ExportRows: a step of an export may say that its order is open, or that steps are missing before it.
 	ExportRows = 14
 	// ListedDrops: a deletion before a deadline, a repeated state that may be a step, and an adoption that nobody has asked for count as
@@ -324,7 +328,7 @@ const (
 	// ArrivalTimes: each step that a program sends without an event time is ranked by the time of its arrival, and by its row version.
 	ArrivalTimes = 14
 	// FutureTimes: a step that is dated in the future is listed, and may have happened before any step that arrived earlier, and in
-	// time for its deadline.
+	// time for its deadline. Rules do not know its time.
 	FutureTimes = 14
 	// Threads: close times prove an order only if the steps name one thread. Before, it was enough that nothing told their senders apart.
 	Threads = 14
@@ -344,6 +348,7 @@ const (
 	// program's request that names only the state.
 	TiedRepeats = 14
 	// AdoptionRaces: a step is dropped and listed if it races with the record that has adopted its instance, and fits only before it.
+	// A program's step that is skipped for want of a state to adopt its instance in counts as missing.
 	AdoptionRaces = 14
 	// OnlyAhead: a forbidden step leads only to a state that lies ahead of its instance, and opens only the deadlines that an allowed step
 	// could still meet.
@@ -359,6 +364,8 @@ const (
 	StepsAfterRollout = 14
 	// RetiredUnchecked: the ledger keeps the unchecked findings of a version that is retired.
 	RetiredUnchecked = 14
+	// UnmovedSteps: a step that a replay finds in the state in which it was judged keeps its transition, and what the model said of it then.
+	UnmovedSteps = 14
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

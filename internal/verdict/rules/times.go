@@ -80,7 +80,8 @@ func (st *Step) Meets(d *statev1.RuleDeadline, eventClock bool) (met, impossible
 	return st.EventTime <= d.EventDue || !fast && st.Arrived <= min(d.Due, d.EventDue), untimed || st.isDatedAhead()
 }
 
-// MayMeet reports whether the step is dated in the future, and so may have happened in time for d, whenever it has arrived.
+// MayMeet reports whether the step is dated in the future, and so may have happened in time for d, whenever it has arrived. If the step
+// that opened d is dated so too, they may have two wrong clocks.
 func (st *Step) MayMeet(d *statev1.RuleDeadline) bool {
 	return st.Earliest != 0 && st.Earliest <= d.Due
 }
