@@ -18,6 +18,7 @@ import (
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -29,7 +30,7 @@ import (
 // Each step has the place of its record as its trace id. So PlaceOf finds the line of a stored step, also of one that was held or moved.
 // The exported fields may be read once the source has ended, and the methods called after the run.
 type Export struct {
-	// Latest is the latest event time, or zero if no step has one.
+	// Latest is the latest event time that is not in the future, or zero if no step has one.
 	Latest time.Time
 	// Untimed counts the steps without an event time, by specification.
 	Untimed map[string]int64
@@ -195,7 +196,7 @@ func (e *Export) keep(steps []*spexv1.TransitionRequest, r *source.Record, hasLi
 		if step.EventTime != nil {
 			at := step.EventTime.AsTime()
 			s.time = at.UnixNano()
-			if at.After(e.Latest) {
+			if at.After(e.Latest) && time.Until(at) <= time.Duration(rules.Skew) {
 				e.Latest = at
 			}
 		} else if !s.isMark {

@@ -143,7 +143,9 @@ func (s *tableSource) settleRivals() {
 			chosen.see(at)
 			own.see(cmp.Or(t.time(*t.moments.at(i)), at))
 		}
-		t.Later = own.latest.Sub(chosen.latest)
+		if !own.latest.IsZero() && !chosen.latest.IsZero() {
+			t.Later = own.latest.Sub(chosen.latest)
+		}
 	}
 }
 

@@ -3,9 +3,11 @@ package eventlog
 import (
 	"math/bits"
 	"time"
+
+	"github.com/spexio/spex/internal/verdict/rules"
 )
 
-// span has the earliest and the latest of some times. Both are zero if there is none.
+// span has the earliest of some times, and the latest that is not in the future. Each is zero if there is none.
 type span struct{ earliest, latest time.Time }
 
 func (s *span) see(t time.Time) {
@@ -15,7 +17,7 @@ func (s *span) see(t time.Time) {
 	if s.earliest.IsZero() || t.Before(s.earliest) {
 		s.earliest = t
 	}
-	if t.After(s.latest) {
+	if t.After(s.latest) && time.Until(t) <= time.Duration(rules.Skew) {
 		s.latest = t
 	}
 }
@@ -23,7 +25,7 @@ func (s *span) see(t time.Time) {
 // Earliest returns the earliest time of the events that were read so far, selected or not; zero if there is none.
 func (l *Log) Earliest() time.Time { return l.span.earliest }
 
-// Latest is like Earliest, for the latest time.
+// Latest is like Earliest, for the latest time. A time in the future is wrong, and does not count.
 func (l *Log) Latest() time.Time { return l.span.latest }
 
 // asideTimes has the span of the rows of a table that become no Event. They have no say in the form of the column, and cause no
