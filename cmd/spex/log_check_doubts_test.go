@@ -24,6 +24,7 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 		waits  = "case,activity,time,fee|a,submit,@1,1|b,submit,@30,1"
 		object = `{"at":"@1","loan":{"case":"a","event":"submit",`
 	)
+	zeros, funded := strings.Repeat("\x00", 60), `{"at":"@2","loan":{"case":"a","event":"fund"}}`
 	event := func(id, at string) string {
 		return `<trace><string key="concept:name" value="` + id + `"/><event><string key="concept:name" value="submit"/><string key="desk" value="` + id +
 			`"/><date key="time:timestamp" value="` + at + `"/></event></trace>`
@@ -49,12 +50,16 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 		{"until before the log", waits, "--until 2014-03-02", cli.ExitUsage, []string{"before the first step of the log, at 2015-03-01 01:00"}},
 		{"until within the log", waits, "--until 2015-03-01T05:00Z", 1, []string{"until 2015-03-01 05:00", "deadlines after --until", "steps up to 2015-03-02 06:00"}},
 		{"a time in the future", "case,activity,time,fee|a,submit,2200-01-01T00:00:00Z,1", "", 1, []string{"1 step dated in the future", "!DEVIATION"}},
+		{"the future is not the end", "case,activity,time,fee|a,submit,@1,1|b,submit,2200-01-01T00:00:00Z,1", "", 1, []string{"until 2015-03-01 01:00", "!DEVIATION"}},
+		{"the future hides no timeout", waits + "|c,submit,2200-01-01T00:00:00Z,1", "", 1, []string{"until 2015-03-02 06:00", "DEVIATION"}},
 		{"deadlines without times", "case,activity,fee|a,submit,1", "", 1, []string{"1 step without a time"}},
 		{"a nested field", object + `"fee":20}}`, "", 1, []string{`the field "fee" from "loan.fee"`, "20 < 9"}},
 		{"two nested fields", object + `"fee":20},"bank":{"fee":1}}`, "", 1, []string{`"loan.fee" or "bank.fee"`}},
 		{"JSON from copy", object + `"note":"a 3\\" nail"}}`, "", cli.ExitFailed, []string{"psql -At", "!--skip-bad-lines"}},
 		{"JSON from copy, skipped", object + `"fee":1}}|` + object + `"note":"\\"x\\""}}`, "--skip-bad-lines", 1, []string{"1 unreadable record", "steps may be missing", "psql -At"}},
 		{"JSON below a header", " j |-----| " + object + `"fee":1}}|(1 row)`, "", cli.ExitFailed, []string{"psql -At", "!--skip-bad-lines"}},
+		{"zeros", object + `"fee":1}}|` + zeros + funded, "", cli.ExitFailed, []string{"zero bytes", "--skip-bad-lines"}},
+		{"zeros, skipped", object + `"fee":1}}|` + zeros + funded, "--skip-bad-lines", 1, []string{"1 unreadable record", "possible deviation", "!DEVIATION"}},
 		{"other bad JSON", object + `"path":"C:\\"}}|{oops}`, "", cli.ExitFailed, []string{"--skip-bad-lines", "!psql"}},
 		{"no usual name for the case", "case,case id,action|1,1,submit", "", cli.ExitFailed, []string{"found no column for the case", "!concept:name"}},
 		{"padded names", " loan_id  ; action  ; at   ;fee|a;submit;@1;1", "-o json", 0, []string{`the instance from \"loan_id\", the activity from \"action\"`}},

@@ -70,7 +70,7 @@ steps: [{spec: parcel, id: e.id, action: e.do, time: e.at, begins: 'e.do == "boo
 			if w := strings.Fields(line + " 0"); len(w) > 2 {
 				line = fmt.Sprintf(`{"id":%q,"do":%q,"at":"2020-01-01T10:%s:00Z","no":%s}`, w[0], w[1], w[2], w[3])
 			}
-			text += line + "\n"
+			text += strings.Replace(line, "2020-01-01T10:@@", "2200-01-01T10:00", 1) + "\n"
 		}
 		s.write(fmt.Sprint(i+1, ".log"), text)
 	}
@@ -79,6 +79,7 @@ steps: [{spec: parcel, id: e.id, action: e.do, time: e.at, begins: 'e.do == "boo
 func TestLogCheckSortsTheRecordsOfAMapping(t *testing.T) {
 	long.InGate(t)
 	const clean = "!NOT CHECKED"
+	zeros := strings.Repeat("\x00", 70)
 	for _, c := range []struct {
 		name, spec, keys, stepKeys string
 		logs                       []string
@@ -109,6 +110,13 @@ func TestLogCheckSortsTheRecordsOfAMapping(t *testing.T) {
 		{name: "adopted", keys: "unknown: adopt", logs: []string{"a send 10"}, says: []string{"adopted 1 instance", clean}},
 		{name: "a timeout that is over", spec: "transition_timeout: 5m", logs: []string{"a send 31, a weigh 30, a book 00"}, status: 1,
 			says: []string{`timeout in state "booked" 1 1 a, 1.log:3`}},
+		{name: "a time in the future is not the end", spec: "transition_timeout: 5m", logs: []string{"a book 00, b book @@"}, status: 1,
+			says: []string{"until 2020-01-01 10:00", "!DEVIATION"}},
+		{name: "zeros in place of a step", logs: []string{"a book 00, " + zeros + ", a send 20"}, status: 1,
+			says: []string{"zero bytes", "possible", "!DEVIATION"}},
+		{name: "zeros in a log without a fault", logs: []string{"a book 00, " + zeros + ", a weigh 20"}, status: 1, says: []string{"zero bytes"}},
+		{name: "zeros after a fault", logs: []string{"a book 00, a send 20, b book 30, " + zeros}, status: 1, says: []string{"DEVIATION"}},
+		{name: "zeros at the start", logs: []string{zeros + ", a book 00, a weigh 20"}, says: []string{clean}},
 		{name: "a short history", spec: "history_limit: 1", logs: []string{"a book 00, a send 01, a send 02"}, status: 1,
 			says: []string{"a, 1.log:2"}},
 		{name: "bad records", logs: []string{"a book 00, a weigh xx, a send 20, torn"}, status: 1,

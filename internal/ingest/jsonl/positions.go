@@ -37,7 +37,7 @@ func (p *positions) record(ctx context.Context, line jsonrecords.Record, bad *js
 		p.previous, p.unreadable = line.Text, 0
 	}
 	if bad != nil {
-		r = source.Record{Err: bad.Err, Hides: bad.Hides, Unreadable: p.identify(bad), Place: at}
+		r = source.Record{Err: bad.Err, Hides: max(bad.Hides, bad.MayHold-1), Unreadable: p.identify(bad), Place: at}
 		if bad.Appended {
 			r.Hides = max(r.Hides, 1)
 		}

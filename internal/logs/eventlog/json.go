@@ -191,6 +191,9 @@ func (t *jsonTable) passBad(bad *jsonrecords.Error) error {
 	}
 	l.counts.pass(Bad, 1, bad.Line)
 	l.noteBad(bad.Line)
+	if bad.MayHold > 0 { // the lost records belong before the one that follows in their line
+		l.badLines = append(l.badLines[:len(l.badLines)-1], slices.Repeat([]int{bad.Line - 1}, bad.MayHold)...)
+	}
 	if bad.Hides > 0 {
 		l.notes.count("steps are missing, since a damaged object hides those that follow in its line", "", bad.Line)
 	}

@@ -24,6 +24,15 @@ const (
 	bom   = "\xef\xbb\xbf"
 )
 
+const (
+	// minRecordBytes is the size of the shortest line that names an instance and a step. Fewer zero bytes are a separator.
+	minRecordBytes = 16
+	// maxInZeros bounds Error.MayHold.
+	maxInZeros = 1000
+)
+
+var errZeros = errors.New("zero bytes stand where records were, as after a crash")
+
 // Options configures a Reader. The zero value is ready for use.
 type Options struct {
 	// MaxBytes is the largest record. 0 means DefaultMaxBytes.
@@ -67,6 +76,9 @@ type Error struct {
 	Hides int
 	// Appended is set if another record seems to be appended to a line that was cut off, as after a crash.
 	Appended bool
+	// MayHold is how many records fit into a run of zero bytes, which a crash leaves in place of those that had not reached the disk. It is 0
+	// for other errors. The next record may be in the same line.
+	MayHold int
 	// Sum is a checksum of the record, as far as it was read. It is 0 if the error is not about one text.
 	Sum uint64
 }
@@ -104,6 +116,8 @@ type Reader struct {
 	partials       *Partials
 	// afterZeros is the offset behind the last zero byte that was passed over.
 	afterZeros int64
+	// zeros counts the zero bytes that were just passed over, unless they came before the first record.
+	zeros int64
 	// sharedLine is the last line that has proved to have several records.
 	sharedLine int
 }
@@ -124,7 +138,7 @@ func (r *Reader) Offset() int64 { return r.offset }
 // Waiting reports whether the line of a container has begun and not ended; see Partials.Waiting.
 func (r *Reader) Waiting() bool { return r.partials.Waiting() }
 
-// Next returns the next record, or io.EOF. It passes over empty lines, and zero bytes before a record. With an *Error the
+// Next returns the next record, or io.EOF. It passes over empty lines, and zero bytes that cannot have been a record. With an *Error the
 // record has no value, and reading may go on unless the error is fatal. Any other
 // error is that of the input.
 func (r *Reader) Next() (Record, error) {
@@ -134,6 +148,12 @@ func (r *Reader) Next() (Record, error) {
 	}
 	if r.failed == nil {
 		r.failed = r.seek()
+	}
+	zeros := r.zeros
+	r.zeros = 0
+	if zeros >= minRecordBytes {
+		lost := &Error{Line: r.line, Err: errZeros, MayHold: int(min(zeros/minRecordBytes, maxInZeros)), Sum: uint64(zeros)}
+		return Record{Line: r.line, Offset: r.offset}, lost
 	}
 	if r.failed != nil {
 		if r.failed == io.EOF && r.options.Partials == nil {
@@ -214,10 +234,9 @@ func (r *Reader) seek() error {
 				r.next = line
 			}
 		case isSpace(c):
-		case c == 0: // A writer without O_APPEND leaves a hole when its file is truncated.
-			ahead, _ = r.in.Peek(r.in.Buffered())
-			r.skip(len(ahead) - len(bytes.TrimLeft(ahead, "\x00")) - 1)
-			r.afterZeros = r.offset + 1
+		case c == 0:
+			r.skipZeros()
+			continue
 		case c == bom[0] && r.startsWith(bom): // Also later than at the start: files get concatenated.
 			r.skip(len(bom) - 1)
 		case r.next == start:
@@ -235,6 +254,18 @@ func (r *Reader) seek() error {
 			return nil
 		}
 		r.skip(1)
+	}
+}
+
+// skipZeros uses up the zero bytes at the start of the buffer. Before the first record they lose nothing: a writer without O_APPEND leaves
+// them when its file is truncated.
+func (r *Reader) skipZeros() {
+	ahead, _ := r.in.Peek(r.in.Buffered())
+	n := len(ahead) - len(bytes.TrimLeft(ahead, "\x00"))
+	r.skip(n)
+	r.afterZeros = r.offset
+	if r.lastLine > 0 || r.options.AfterRecord {
+		r.zeros += int64(n)
 	}
 }
 
