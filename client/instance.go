@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"maps"
+	"math"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -107,6 +108,12 @@ func WithSpecVersion(version uint64) InitOption {
 // also passes by the clock of the cluster. It is for steps of the past.
 func WithEventClock() InitOption {
 	return initOption(func(c *stepCall) { c.init.EventClock = true })
+}
+
+// WithTimeResolution says that an instance with WithEventClock may have begun at any moment within d from its event time, as when only
+// the date is known. The deadlines of its first state allow for that.
+func WithTimeResolution(d time.Duration) InitOption {
+	return initOption(func(c *stepCall) { c.init.DoubtMillis = uint32(min(max(d.Milliseconds()-1, 0), math.MaxUint32)) })
 }
 
 type stepOption func(*stepCall)

@@ -27,6 +27,7 @@ func (p *stepPipeline) takeExportRow(req *judge.StepRequest) machine.Result {
 	if isTied { // the order is settled before deadlines pass
 		req.OrderEvidence, req.QuietUntil = judge.EvidenceOfRow(p.cmd, p.in.Seq+1), 0
 	}
+	p.judge.KeepResolution(&req.OrderEvidence, p.in, p.cmd.GetDoubtMillis())
 	judged := p.judgeAt(insertionPoint{kind: atEnd, evidence: req.OrderEvidence}, *req)
 	if !isTied || judged.refused != nil {
 		return p.acknowledge(&judged, nil, req)

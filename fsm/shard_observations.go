@@ -341,6 +341,7 @@ func (s *Shard) beginObserved(key machine.Key, rec *judge.InstanceRecord, c *sta
 		req.SetFlag(judge.NewestSoFar, len(req.MissingCauses) == 0)
 		req.SetFlag(judge.GuessedBeginning, req.HasFlag(judge.Movable) && o.GetMode() == statev1.Observation_MODE_ADOPT && ended == "")
 	}
+	s.judge.KeepResolution(&req.OrderEvidence, next.Live, c.GetDoubtMillis())
 	s.judge.NoteClaim(&req.OrderEvidence, version, c, continues)
 	p := s.pipelineFor(next, version, nil)
 	p.observation = o

@@ -194,6 +194,7 @@ func (s *Shard) applyInit(c *statev1.InitInstance) machine.Result {
 	if s.judge.UsesOrderEvidence(version) && !c.GetEventClock() {
 		req.SetClockUncertainty(c.GetDoubtMillis())
 	}
+	s.judge.KeepResolution(&req.OrderEvidence, next.Live, c.GetDoubtMillis())
 	res := s.storeStep(next, version, model.Init(state), req)
 	if res.Err == nil {
 		s.instanceBegan(next, state)

@@ -74,6 +74,7 @@ func (p *stepPipeline) take(req *judge.StepRequest) machine.Result {
 
 	// 1. Gather the evidence of when the step happened: its event time, row version, position and causes (step_pipeline_insertion.go).
 	req.OrderEvidence = p.gatherEvidence(req)
+	p.judge.KeepResolution(&req.OrderEvidence, p.in, p.cmd.GetDoubtMillis())
 
 	// 2. If the instance has missing steps, the new step's row version and time may correct until when they may have happened
 	// (step_pipeline_insertion.go). If the shard has counted the new step as a cause that never came, it takes that back once the step is

@@ -16,7 +16,7 @@ func TestDoubtsAboutLogs(t *testing.T) {
 	root := session{t, sh}
 	root.write("loan.yaml", "name: loan\n"+loanSpecs[""]+`  - [funded, remind, funded]
 data: {fee: number}
-timeouts: {review: 10h}
+timeouts: {review: 10h, draft: 60h}
 rules: [{name: cheap, action: submit, require: data.fee < 9}]
 `)
 	root.says("spec apply loan.yaml", 0)
@@ -52,6 +52,11 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 		{"a time in the future", "case,activity,time,fee|a,submit,2200-01-01T00:00:00Z,1", "", 1, []string{"1 step dated in the future", "!DEVIATION"}},
 		{"the future is not the end", "case,activity,time,fee|a,submit,@1,1|b,submit,2200-01-01T00:00:00Z,1", "", 1, []string{"until 2015-03-01 01:00", "!DEVIATION"}},
 		{"the future hides no timeout", waits + "|c,submit,2200-01-01T00:00:00Z,1", "", 1, []string{"until 2015-03-02 06:00", "DEVIATION"}},
+		{"dates around a timeout", "case,status,time,fee|a,draft,2015-03-01,|a,review,2015-03-01,1|a,approved,2015-03-02,", "", 1, []string{"possible deviation", "!DEVIATION"}},
+		{"dates around an adoption", "case,status,time|a,review,2015-03-01|a,approved,2015-03-02", "--adopt", 1, []string{"possible deviation", "!DEVIATION"}},
+		{"dates around a beginning", "case,status,time,fee|a,draft,2015-03-01,|a,review,2015-03-04,1", "", 1, []string{"possible deviation", "!DEVIATION"}},
+		{"dates that prove a timeout", "case,activity,time,fee|a,submit,2015-03-01,1|a,approve,2015-03-03,", "", 1, []string{"DEVIATION"}},
+		{"dates before the end", "case,activity,time,fee|a,submit,2015-03-01,1|b,submit,2015-03-02,1", "", 0, nil},
 		{"deadlines without times", "case,activity,fee|a,submit,1", "", 1, []string{"1 step without a time"}},
 		{"a nested field", object + `"fee":20}}`, "", 1, []string{`the field "fee" from "loan.fee"`, "20 < 9"}},
 		{"two nested fields", object + `"fee":20},"bank":{"fee":1}}`, "", 1, []string{`"loan.fee" or "bank.fee"`}},

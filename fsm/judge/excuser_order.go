@@ -146,17 +146,26 @@ func (x FaultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result)
 // excusesDeadlineBySkew excuses f, the finding of a missed deadline or of a state's timeout, if the latest step would meet it, and is late
 // by no more than the clocks may differ. The instance gets a possible deviation. It reports whether it excused the finding.
 func (x FaultExcuser) excusesDeadlineBySkew(f *typesv1.Finding) bool {
-	if f.Deadline == nil || f.Withdrawn || !x.In.History.Has(x.In.Latest()) {
-		return false
-	}
-	last := x.In.History.At(x.In.Latest())
-	meets := f.Kind == rules.Timeout && !x.Version.Table().MakesNoProgress(*last.T) || slices.Contains(x.Version.RuleSet.Expects(f.Rule), last.T.Action)
-	if !meets || !x.mayBeInTime(last, f.Seq, f.Deadline.AsTime().UnixNano()) {
+	last := x.latestIfItMeets(f)
+	if last == nil || !x.mayBeInTime(last, f.Seq, f.Deadline.AsTime().UnixNano()) {
 		return false
 	}
 	x.dropDeadline(f)
 	x.addSkewDeviation(possible.OfFinding(f))
 	return true
+}
+
+// latestIfItMeets returns the latest step if f is the finding of a deadline that this step would meet if it were in time, and else nil.
+func (x FaultExcuser) latestIfItMeets(f *typesv1.Finding) *Step {
+	if f.Deadline == nil || f.Withdrawn || !x.In.History.Has(x.In.Latest()) {
+		return nil
+	}
+	last := x.In.History.At(x.In.Latest())
+	meets := f.Kind == rules.Timeout && !x.Version.Table().MakesNoProgress(*last.T) || slices.Contains(x.Version.RuleSet.Expects(f.Rule), last.T.Action)
+	if !meets {
+		return nil
+	}
+	return last
 }
 
 // excusesTimeoutBySkew makes a possible deviation of the transition timeout that ran out at the time due, if the step of req, which is

@@ -1,7 +1,9 @@
 package judge
 
 import (
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/possible"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -87,4 +89,29 @@ func (in *Instance) MissingBeforeRow(row *typesv1.ExportRow, at int64) (entries 
 	return entries.With(&statev1.MissingStep{
 		Reason: missingstep.Skipped, From: min(max(since, 0), until), Until: until, Seq: in.Seq, Steps: row.GetUnreadable(),
 	})
+}
+
+// KeepResolution records in the evidence of a step on an event clock that it may have happened up to millis milliseconds after its time, as
+// with a row that has only a date. The deadlines that the step opens stay open for that much longer.
+func (j *Judge) KeepResolution(e *OrderEvidence, in *Instance, millis uint32) {
+	if millis != 0 && in.Rules.GetEventClock() && j.Entry.Level >= feature.ExportRows {
+		e.EditExtra().DoubtMillis = millis
+	}
+}
+
+// excusesDeadlineByResolution excuses f, the finding of a missed deadline or of a state's timeout on an event clock, if the latest step
+// would meet it, and is late by no more than the resolution of the step that has opened it. It reports whether it excused the finding.
+func (x FaultExcuser) excusesDeadlineByResolution(f *typesv1.Finding) bool {
+	last := x.latestIfItMeets(f)
+	if last == nil || !x.In.Rules.GetEventClock() || !x.In.History.Has(f.Seq) {
+		return false
+	}
+	opener := x.In.History.At(f.Seq)
+	late := last.EventTime - opener.EventTime - DurationNanos(f.Within)
+	if late <= 0 || late > opener.ClockUncertainty() {
+		return false
+	}
+	x.dropDeadline(f)
+	x.addUndatedDeviation(possible.OfFinding(f))
+	return true
 }

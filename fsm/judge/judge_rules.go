@@ -176,7 +176,7 @@ func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Insta
 // explain it. It reports whether it did so.
 func (x FaultExcuser) excusesFinding(f *typesv1.Finding, res *rules.Result) bool {
 	return x.ExcusesDeadline(f) || x.leavesDeadlineUndecided(f) || x.leavesRaceUndecided(f, res) || x.excusesDeadlineBySkew(f) ||
-		res.Undated && x.excusesDeadlineOfUndated(f)
+		x.excusesDeadlineByResolution(f) || res.Undated && x.excusesDeadlineOfUndated(f)
 }
 
 // withdrawsDeadline reports whether one of the findings is the withdrawal of missed, the finding of a deadline or a timeout.

@@ -99,7 +99,7 @@ func (x FaultExcuser) excusesDeadlineOfUndated(f *typesv1.Finding) bool {
 	return true
 }
 
-// addUndatedDeviation gives the instance the possible deviation d for a delay that only the arrival of a record shows.
+// addUndatedDeviation gives the instance the possible deviation d for a delay that no exact time proves.
 func (x FaultExcuser) addUndatedDeviation(d *possible.Deviation) {
 	x.addPossibleDeviation(d, possible.NoTime, false)
 	x.In.OrderUnknown = true

@@ -316,7 +316,7 @@ const (
 	StrayLosses = 14
 	// IDClashes: an instance remembers the beginnings that were refused for its identifier, and skips the steps that may be theirs.
 	IDClashes = 14
-	// ExportRows: a step of an export may say that its order is open, or that steps are missing before it.
+	// ExportRows: a step of an export may say that its order is open, that its time is coarse, or that steps are missing before it.
 	ExportRows = 14
 	// ListedDrops: a deletion before a deadline, a repeated state that may be a step, and an adoption that nobody has asked for count as
 	// not checked.

@@ -39,6 +39,8 @@ type Event struct {
 	From string
 	// Time is in UTC. It is zero if the log has no time for the event.
 	Time time.Time
+	// Resolution is a day if a table has only the date, a minute if it has no seconds, and else 0. Time is the start of that span.
+	Resolution time.Duration
 	// Tied means that the order to the event before is not certain: both have the same time in a table, and
 	// Columns.Sequence does not tell them apart.
 	Tied bool
@@ -79,6 +81,8 @@ type Begin struct {
 	State string
 	// Time is in UTC. It is zero if the log has none.
 	Time time.Time
+	// Resolution is as in Event.
+	Resolution time.Duration
 	// Line is the line of the file, from 1.
 	Line int
 }

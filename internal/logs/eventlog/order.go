@@ -215,6 +215,7 @@ func (s *tableSource) whole(c *tableCase, b *byCase, n int, form forms) (Case, e
 			s.repeated.add(int(e.line))
 		}
 		out.Events[i] = Event{Case: c.id, Activity: s.names.all[e.activity], State: s.names.all[e.state], Time: e.time(), Line: int(e.line)}
+		out.Events[i].Resolution = s.resolutions.at(at).span()
 		out.Events[i].Tied = i > 0 && s.isTied(order[i-1], at)
 		if s.fromAt >= 0 {
 			out.Events[i].From = s.names.oldStateName(*s.from.at(at))

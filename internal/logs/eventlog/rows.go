@@ -240,6 +240,9 @@ func (s *tableSource) addEvent(r record, n int, activity string) error {
 		more.beginSum = r.sum()
 		s.aside.see(&s.times, text)
 		more.begin, err = l.begin(line, s.cols, s.key(row), strings.Clone(state), time.Time{}, more.begin)
+		if err == nil {
+			more.begin.Resolution = s.times.last.span()
+		}
 		return err
 	}
 	if err := s.setNames(&e, row, activity, state); err != nil {
@@ -251,6 +254,7 @@ func (s *tableSource) addEvent(r record, n int, activity string) error {
 		return nil
 	}
 	s.sums.set(s.events.n, r.sum())
+	s.resolutions.set(s.events.n, s.times.last)
 	for i := range s.texts {
 		s.texts[i].see(row, &e)
 	}

@@ -217,6 +217,12 @@ func (s *tableSource) noteOrder(ties tallied) {
 	}
 }
 
+// IsOrderedByTime reports whether only their times give the events of a case their order, as in a table without Columns.Sequence.
+func (l *Log) IsOrderedByTime() bool {
+	s, ok := l.src.(*tableSource)
+	return ok && s.cols.Sequence == ""
+}
+
 // SequenceColumn returns a column of a table that would settle the order of events with equal times, if Columns.Sequence
 // named it. It is empty if none is known, and before Cases has yielded the first case.
 func (l *Log) SequenceColumn() string {

@@ -70,6 +70,8 @@ type tableSource struct {
 	byCase map[string]int
 	cases  []tableCase
 	events pages[tableEvent]
+	// resolutions has that of the time of each event of the selected cases.
+	resolutions pages[resolution]
 	// data has the data of each of events, if there are such columns.
 	data pages[rules.Data]
 	// fields are the columns whose values are rewritten for rules.

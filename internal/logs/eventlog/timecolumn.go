@@ -34,6 +34,8 @@ type timeColumn struct {
 	days   tallied
 	clocks int
 	zones  zoneMix
+	// last is the resolution of the timestamp that was read last.
+	last resolution
 }
 
 // conflicts are the pairs of forms that one text may allow.
@@ -49,6 +51,7 @@ type timeText struct {
 
 // read reads a timestamp. An empty text is a missing one, and so is one with an error.
 func (c *timeColumn) read(text string, line int) (moment, error) {
+	c.last = toTheSecond
 	if strings.TrimSpace(text) == "" || text == "0" && c.format == nil {
 		return moment{}, nil
 	}
@@ -127,9 +130,37 @@ func (c *timeColumn) scan(text string) (m moment, can forms, trouble string) {
 	return scanTimeIn(text, c.zone)
 }
 
-// tally counts the dates without a time of day.
+// resolution is the last unit that a timestamp names.
+type resolution uint8
+
+const (
+	toTheSecond resolution = iota // or finer
+	toTheMinute
+	toTheDay
+)
+
+// span returns Event.Resolution.
+func (r resolution) span() time.Duration {
+	return [...]time.Duration{toTheMinute: time.Minute, toTheDay: 24 * time.Hour}[r]
+}
+
+// resolutionOf returns the resolution of a text, which was read as m.
+func resolutionOf(m moment, can forms, text string) resolution {
+	_, minutes, hasClock := strings.Cut(text, ":")
+	if !hasClock && isDay(m, can) && countDigits(text) <= len("20260302") {
+		return toTheDay
+	}
+	isWholeMinute := m.clock&(1<<zoneShift-1)%uint64(time.Minute) == 0
+	if hasClock && isWholeMinute && !strings.Contains(minutes[:min(len(minutes), len("00:"))], ":") {
+		return toTheMinute
+	}
+	return toTheSecond
+}
+
+// tally notes the resolution of a timestamp, and counts the dates without a time of day.
 func (c *timeColumn) tally(m moment, can forms, text string, line int) {
-	if isDay(m, can) && !strings.Contains(text, ":") && countDigits(text) <= len("20260302") {
+	c.last = resolutionOf(m, can, text)
+	if c.last == toTheDay {
 		c.days.add(line)
 	} else {
 		c.clocks++
@@ -162,7 +193,7 @@ func (c *timeColumn) note(n *notes) {
 		return
 	}
 	if c.clocks > 0 && c.days.n > 0 {
-		n.say("%s a date without a time of day (first in line %d): such steps come before the others of their day",
+		n.say("%s a date without a time of day (first in line %d): their order to the others of their day is not certain",
 			plural(c.days.n, "row has", "rows have"), c.days.line)
 	}
 }

@@ -226,7 +226,7 @@ func (j *Judge) store(trial *fsm.Trial, p *Plan, rows Rows) (stored int, refusal
 			}
 		}
 		step.Action, step.ToState, step.EventTime, step.Data, step.Observation = s.Action, s.To, nanos(at), string(p.Data(i)), nil
-		step.ExportRow = rows.At(i)
+		step.ExportRow, step.DoubtMillis = rows.At(i), DoubtMillis(p.EventOf(i).Resolution)
 		if s.Action == "" {
 			step.Observation, j.observed.FromState = &j.observed, s.From
 		}
@@ -242,15 +242,16 @@ func (j *Judge) store(trial *fsm.Trial, p *Plan, rows Rows) (stored int, refusal
 
 // begin begins or adopts the instance of a plan. It returns how many of the plan's steps that has stored.
 func (j *Judge) begin(trial *fsm.Trial, p *Plan) (taken int, refusal *refusal.Error) {
-	by, at := p.Start.By, nanos(p.Start.Time)
+	by, at, doubt := p.Start.By, nanos(p.Start.Time), DoubtMillis(p.Start.Resolution)
 	if by == nil {
-		return 0, trial.BeginWithPast(p.ID, p.Start.State, p.Start.Adopted, p.Past, p.Meta, at, j.timed)
+		clock := fsm.TrialClock{EventTime: at, DoubtMillis: doubt, ByEvents: j.timed}
+		return 0, trial.BeginWithPast(p.ID, p.Start.State, p.Start.Adopted, p.Past, p.Meta, clock)
 	}
 	if by.Action != "" {
 		taken = 1
 	}
 	return taken, trial.Step(&statev1.Step{
-		Key: &statev1.Key{Id: p.ID}, Action: by.Action, ToState: by.To, EventTime: at, Data: string(p.Events[0].Data),
+		Key: &statev1.Key{Id: p.ID}, Action: by.Action, ToState: by.To, EventTime: at, DoubtMillis: doubt, Data: string(p.Events[0].Data),
 		Observation: &statev1.Observation{Mode: statev1.Observation_MODE_ADOPT, Meta: string(rules.DataOf(p.Meta)), EventClock: j.timed},
 	})
 }

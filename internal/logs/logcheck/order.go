@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/timeline"
 )
 
-// Rows with equal times prove no order, and the judge searches for one that fits. But it can neither move the beginning of a case nor see
+// Rows with equal or close times prove no order, and the judge searches for one that fits. But it can neither move the beginning of a case nor see
 // the old states of its rows. So this file first sorts such rows by what their own columns say.
 
 // tieEnd returns the end of the events that have the time of the i-th, and no certain order.
@@ -19,8 +21,33 @@ func tieEnd(events []eventlog.Event, i int) int {
 	return i
 }
 
-// sortTies sorts the rows of a case that have equal times by their old states, or else finds the one that begins it.
+// tieCloseTimes ties the rows of a case whose times differ, and still prove no order: two threads may have raced, or the earlier time
+// stands for a whole day, minute or second.
+func (r *Reading) tieCloseTimes(events []eventlog.Event) {
+	isClose := timeline.Close
+	if r.def.GetExactTimes() {
+		isClose = timeline.Tied
+	}
+	reach := int64(math.MinInt64) // the earlier rows have happened before it
+	for i := 1; i < len(events); i++ {
+		before, e := &events[i-1], &events[i]
+		if before.Time.IsZero() || e.Time.IsZero() || !storable(before.Time) {
+			continue
+		}
+		span := before.Resolution
+		if before.Time.Nanosecond() == 0 {
+			span = max(span, time.Second)
+		}
+		reach = max(reach, nanos(before.Time.Add(span)))
+		e.Tied = nanos(e.Time) < reach || isClose(nanos(before.Time), nanos(e.Time))
+	}
+}
+
+// sortTies sorts the rows of a case that have no proved order by their old states, or else finds the one that begins it.
 func (r *Reading) sortTies(c *eventlog.Case) {
+	if r.log.IsOrderedByTime() {
+		r.tieCloseTimes(c.Events)
+	}
 	if !r.old {
 		r.putBeginningFirst(c)
 		return

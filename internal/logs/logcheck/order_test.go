@@ -49,6 +49,7 @@ func findingsOf(t fataler, specification, table string, opts Options) (found []s
 func TestWhatAnExportLeavesOpen(t *testing.T) {
 	const actions, states, changes = "case,action,time,amount ", "case,status,time ", "case,old_status,new_status,time "
 	plain := sale[:strings.Index(sale, "data:")]
+	hurried := plain + "rules: [{name: ships, action: pay, expect: [ship], within: 1h}]"
 	for _, tt := range []struct {
 		name, spec, table string
 		opts              Options
@@ -67,6 +68,23 @@ func TestWhatAnExportLeavesOpen(t *testing.T) {
 		{"old states give the order", plain, changes + "a,shipped,delivered,@1 a,paid,shipped,@1 a,,unpaid,@1 a,unpaid,paid,@1", Options{}, ""},
 		{"old states prove a fault", plain, changes + "a,,unpaid,@1 a,shipped,delivered,@1 a,unpaid,shipped,@1", Options{}, "forbidden:4"},
 		{"an adoption among equal times", plain, actions + "a,deliver,@1, a,ship,@1,", Options{Adopt: true}, ""},
+
+		{"a date among times", plain, actions + "a,pay,@1,5 a,ship,@2T10:00:00Z, a,deliver,@2,", Options{}, "equal_times:4"},
+		{"a date before a time", plain, actions + "a,pay,@1,5 a,ship,@3T10:00:00Z, a,deliver,@2,", Options{}, "forbidden:4 forbidden:3"},
+		{"midnight is no date", plain, actions + "a,pay,@1,5 a,ship,@2T10:00:00Z, a,deliver,@2T00:00:00Z,", Options{}, "forbidden:4 forbidden:3"},
+		{"a minute among seconds", plain, actions + "a,pay,@1,5 a,ship,@2T10:00:40Z, a,deliver,@2T10:00+00:00,", Options{}, "equal_times:4"},
+		{"a second among finer times", plain, actions + "a,pay,@1,5 a,refund,@2T10:00:00.2Z, a,ship,@2T10:00:00.7Z, a,deliver,@2T10:00:00Z,", Options{}, "equal_times:5 equal_times:3"},
+		{"the next second", plain, actions + "a,pay,@1,5 a,deliver,@2T10:00:00Z, a,ship,@2T10:00:01Z,", Options{}, "forbidden:3 forbidden:4"},
+		{"a race", plain, actions + "a,pay,@1,5 a,deliver,@2T10:00:00.2Z, a,ship,@2T10:00:00.3Z,", Options{}, "equal_times:3"},
+		{"no race", plain, actions + "a,pay,@1,5 a,deliver,@2T10:00:00.2Z, a,ship,@2T10:00:00.301Z,", Options{}, "forbidden:3 forbidden:4"},
+		{"exact times", plain + "event_times: exact", actions + "a,pay,@1,5 a,deliver,@2T10:00:00.2Z, a,ship,@2T10:00:00.3Z,", Options{}, "forbidden:3 forbidden:4"},
+
+		{"an hour over midnight", hurried, actions + "a,pay,@1,5 a,ship,@2,", Options{}, "no_time:2"},
+		{"an hour over midnight, and a step between", hurried, actions + "a,pay,@1,5 a,refund,@2,1 a,ship,@2,", Options{}, "no_time:2"},
+		{"an hour over two nights", hurried, actions + "a,pay,@1,5 a,ship,@3,", Options{}, "rule_overdue:2"},
+		{"an hour from a time", hurried, actions + "a,pay,@1T22:00:00Z,5 a,ship,@2,", Options{}, "rule_overdue:2"},
+		{"an hour from a date", hurried, actions + "a,pay,@1,5 a,ship,@2T01:00:00Z,", Options{}, "rule_overdue:2"},
+		{"whole days", sale, actions + "a,pay,@1,5 a,ship,@2, a,deliver,@4, b,pay,@1,5 b,ship,@2, b,deliver,@5,", Options{}, "rule_overdue:6"},
 
 		{"the start", plain, actions + "a,ship,@1, a,deliver,@2,", Options{}, "export_start:2"},
 		{"the start without times", plain, "case,action a,ship a,deliver a,deliver", Options{}, "export_start:2 forbidden:4"},
@@ -106,7 +124,7 @@ func TestALargeTieProvesNothing(t *testing.T) {
 
 // A case deviates just if no order of its equal dates is correct, and has no finding just if the order of the file is.
 func TestVerdictsAgreeWithAllOrders(t *testing.T) {
-	const timedDoor = door + "\nrules: [{name: shuts, action: open, expect: [close], within: 36h}]"
+	const timedDoor = door + "\nrules: [{name: shuts, action: open, expect: [close], within: 24h}]"
 	type row struct {
 		action string
 		day    int

@@ -38,6 +38,8 @@ type Start struct {
 	// Time is zero if the log has none. Line is that of the event that shows the beginning, 0 in a case without events.
 	Time time.Time
 	Line int
+	// Resolution is that of Time, as in eventlog.Event.
+	Resolution time.Duration
 }
 
 // Step is a request for a step. Its fields may be empty as in a spexv1.TransitionRequest. An event that repeats the state of its case
@@ -72,6 +74,9 @@ func (p *Plan) Data(i int) rules.Data {
 	}
 	return p.EventOf(i).Data
 }
+
+// DoubtMillis returns how many milliseconds after its time a step may have happened, if that time has a resolution.
+func DoubtMillis(resolution time.Duration) uint32 { return uint32(max(resolution.Milliseconds()-1, 0)) }
 
 // Counts reports whether the conformance of the i-th step is that of its event. The first of two steps is forbidden, and so counts.
 func (p *Plan) Counts(i int) bool { return i == 0 || p.Steps[i-1].Event != p.Steps[i].Event }

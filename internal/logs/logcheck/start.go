@@ -14,13 +14,13 @@ import (
 // event has an old state, or the user asks for adoption.
 func (r *Reading) start(c eventlog.Case) Start {
 	if c.Begin != nil {
-		return Start{State: c.Begin.State, Time: c.Begin.Time, Line: c.Begin.Line}
+		return Start{State: c.Begin.State, Time: c.Begin.Time, Line: c.Begin.Line, Resolution: c.Begin.Resolution}
 	}
 	if len(c.Events) == 0 {
 		return Start{}
 	}
 	e := &c.Events[0]
-	s, first := Start{Time: e.Time, Line: e.Line}, r.firstRecord(e)
+	s, first := Start{Time: e.Time, Line: e.Line, Resolution: e.Resolution}, r.firstRecord(e)
 	if r.beginsInLog(e) {
 		return s
 	}

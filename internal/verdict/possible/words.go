@@ -45,12 +45,12 @@ var orderWords = map[string]struct{ why, remedy string }{
 			"after a failover, or with another connector, compare the instance with your own records.",
 	},
 	EqualTimes: {
-		"The steps would be correct in another order, and they have the same time in their export.",
+		"The steps would be correct in another order, and their times in the export are equal, close or coarse.",
 		NumberRows,
 	},
 	NoTime: {
-		"The step may have been in time: its record has no time, and may have waited in its source.",
-		"Give each step of the mapping a time, and read the source again.",
+		"The step may have been in time: its record has no time and may have waited in its source, or an export has only dates or minutes.",
+		"Give each step an exact time, and read the source again.",
 	},
 	SearchLimit: {
 		"The steps may be correct in another order, but there were too many orders to try.",

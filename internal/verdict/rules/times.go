@@ -27,9 +27,13 @@ func (st *Step) deadline(within number, eventClock bool) statev1.RuleDeadline {
 	if st.ByEvents {
 		happened = st.EventTime
 	}
+	from, eventFrom := st.clock(eventClock), st.time()+st.Uncertainty
+	if eventClock && st.Uncertainty != 0 { // within the uncertainty, the deadline is neither overdue nor met
+		from, eventFrom = eventFrom, from
+	}
 	return statev1.RuleDeadline{
 		Seq: st.Seq, Action: st.Action, Within: within.clamped(), Happened: happened,
-		Due: within.plus(numberOf(st.clock(eventClock))).clamped(), EventDue: within.plus(numberOf(st.time() + st.Uncertainty)).clamped(),
+		Due: within.plus(numberOf(from)).clamped(), EventDue: within.plus(numberOf(eventFrom)).clamped(),
 	}
 }
 

@@ -39,7 +39,7 @@ func (c *caseRun) initialise(ctx context.Context, timed bool) (*spexv1.StepRespo
 		opts = append(opts, client.WithMeta(c.Meta))
 	}
 	if timed {
-		opts = append(opts, client.WithEventClock())
+		opts = append(opts, client.WithEventClock(), client.WithTimeResolution(c.Start.Resolution))
 	}
 	return c.replayer.client.Init(ctx, c.replayer.spec, c.ID, opts...)
 }
@@ -58,6 +58,7 @@ func (c *caseRun) adopt(ctx context.Context, timed bool) (*spexv1.StepResponse, 
 	// A snapshot needs no request id of its own.
 	return c.replayer.send(ctx, &spexv1.TransitionRequest{
 		Id: c.ID, Snapshot: true, Spec: c.replayer.spec, ToState: c.Start.State, EventTime: timestampOf(c.Start.Time), Meta: c.Meta, EventClock: timed,
+		DoubtMillis: c.replayer.clock.doubtMillis(c.Start.Resolution),
 	})
 }
 
@@ -71,5 +72,6 @@ func (c *caseRun) adoptByEvent(ctx context.Context, timed bool) (*spexv1.StepRes
 	return c.replayer.send(ctx, &spexv1.TransitionRequest{
 		Id: c.ID, Adopt: true, Spec: c.replayer.spec, Action: by.Action, ToState: by.To, RequestId: c.requestID(seq),
 		EventTime: timestampOf(c.Start.Time), Data: c.Events[0].Data.Map(), Meta: c.Meta, EventClock: timed,
+		DoubtMillis: c.replayer.clock.doubtMillis(c.Start.Resolution),
 	})
 }

@@ -288,6 +288,7 @@ func (c *caseRun) request(i int) *spexv1.TransitionRequest {
 	req := &spexv1.TransitionRequest{
 		Id: c.ID, FromState: s.From, Action: s.Action, ToState: s.To, RequestId: c.requestID(c.Seq(i)), ExpectedSeq: c.Seq(i),
 		EventTime: timestampOf(c.EventOf(i).Time), Data: c.Data(i).Map(), ExportRow: c.rows.At(i),
+		DoubtMillis: c.replayer.clock.doubtMillis(c.EventOf(i).Resolution),
 	}
 	isLast := i == len(c.Steps)-1 && c.rows.At(i+1) == nil
 	if clock := &c.replayer.clock; isLast && clock.wanted {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/internal/cli"
 	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/report/triage"
 	"github.com/spexio/spex/internal/verdict/rules"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -78,6 +79,14 @@ func (c *logClock) see(one eventlog.Case, first bool) error {
 		}
 	}
 	return nil
+}
+
+// doubtMillis returns what a request says about the resolution of its time. Only deadlines by the clock of the log need it.
+func (c *logClock) doubtMillis(resolution time.Duration) uint32 {
+	if !c.wanted {
+		return 0
+	}
+	return logcheck.DoubtMillis(resolution)
 }
 
 // spots returns the entries for the times that keep something from being checked.
