@@ -29,6 +29,16 @@ func (s *tableSource) unreadableAround(events []Event, newestFirst bool) []uint3
 	return counts
 }
 
+// Clone returns a copy of a case that Reorder may change.
+func (c Case) Clone() Case {
+	c.Events, c.Rivals = slices.Clone(c.Events), slices.Clone(c.Rivals)
+	for i := range c.Rivals {
+		v := &c.Rivals[i]
+		v.Times, v.States = slices.Clone(v.Times), slices.Clone(v.States)
+	}
+	return c
+}
+
 // Reorder gives another order to some events of one time. order has their positions, counted from the position from.
 func (c *Case) Reorder(from int, order []int) {
 	first := c.Events[from].Tied

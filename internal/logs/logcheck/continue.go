@@ -47,6 +47,51 @@ func (h History) HasOtherTimes(p *Plan) bool {
 // and may go on after the last one. Of several places that fit, it gets the one at which it repeats most. ok is false if none
 // fits: the case has an event that belongs before the last stored step, and is none of them.
 func (r *Reading) Continue(c eventlog.Case, h History) (p Plan, ok bool) {
+	p, ok = r.continueInOrder(c, h)
+	if ok {
+		return p, true
+	}
+	return r.continueInOrder(r.inStoredOrder(c, h), h)
+}
+
+// inStoredOrder returns a copy of a case in which the stored events of each tie have the order of their steps, since two exports may list
+// them differently. The other events keep their places.
+func (r *Reading) inStoredOrder(c eventlog.Case, h History) eventlog.Case {
+	c = c.Clone()
+	for from, to := 0, 0; from < len(c.Events); from = to {
+		to = tieEnd(c.Events, from)
+		tied := c.Events[from:to]
+		if len(tied) == 1 {
+			continue
+		}
+		var stored []int // positions in tied, in the order of their steps
+		taken, order := make([]bool, len(tied)), make([]int, len(tied))
+		for _, s := range h {
+			for i := range tied {
+				if !taken[i] && r.isEventOf(s, &tied[i]) {
+					stored, taken[i] = append(stored, i), true
+					break
+				}
+			}
+		}
+		for i := range order {
+			order[i] = i
+			if taken[i] {
+				order[i], stored = stored[0], stored[1:]
+			}
+		}
+		c.Reorder(from, order)
+	}
+	return c
+}
+
+// isEventOf reports whether a stored step is that of an event, with its data. A beginning has no data.
+func (r *Reading) isEventOf(s *spexv1.Step, e *eventlog.Event) bool {
+	return r.records(s, e) && (s.GetSeq() == 1 || sameData(e.Data.Map(), s.GetData(), r.def.GetData(), sameText))
+}
+
+// continueInOrder is Continue for the order that the events have.
+func (r *Reading) continueInOrder(c eventlog.Case, h History) (p Plan, ok bool) {
 	p = r.Plan(c)
 	if first := h.At(1); first != nil {
 		// The event is a step if it came after the beginning, or if an earlier replay has stored it as one.

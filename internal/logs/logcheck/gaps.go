@@ -31,6 +31,9 @@ func (r *Reading) mayHaveBegunEarlier(c eventlog.Case) bool {
 	}
 	first := &c.Events[0]
 	namesInitial := r.mode == StatesAlone && first.State == r.initial
+	if namesInitial && r.mayReturnTo(r.initial, c.Events[:tieEnd(c.Events, 0)]) {
+		return true
+	}
 	return !namesInitial && !r.creates(first) && r.beginnings.Of(r.firstRecord(first)).Age != lookup.MustBeNew
 }
 

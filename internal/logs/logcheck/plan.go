@@ -171,21 +171,39 @@ func (r *Reading) steps(events []eventlog.Event, state string, created bool) []S
 	return steps
 }
 
-// repeatsThatMayMove tells for each event of a log of states alone whether it is tied with another state, and so may be a step although it
-// repeats the state. It returns nil if the order of the file fits an instance in the given state, so that no other order is needed.
+// repeatsThatMayMove tells for each event of a log of states alone whether it may be a step in another order, although it repeats the state
+// in that of the file. It returns nil if an instance in the given state can have no fault that another order would avoid.
 func (r *Reading) repeatsThatMayMove(events []eventlog.Event, state string) []bool {
-	if r.mode != StatesAlone || r.old || r.fitsInOrder(state, events) {
+	if r.mode != StatesAlone || r.old {
 		return nil
 	}
-	mayMove := make([]bool, 0, len(events))
-	for len(mayMove) < len(events) {
-		tied := events[len(mayMove):tieEnd(events, len(mayMove))]
-		differ := slices.ContainsFunc(tied, func(e eventlog.Event) bool { return e.State != tied[0].State })
-		for range tied {
-			mayMove = append(mayMove, differ && len(mayMove) > 0)
+	onlyTransitions := len(r.def.GetRules()) == 0 && !HasDeadlines(r.def)
+	if onlyTransitions && r.fitsInOrder(state, events) {
+		return nil
+	}
+	mayMove := make([]bool, len(events))
+	var earlier []eventlog.Event // the tie before, unless it is a single row
+	for from, to := 0, 0; from < len(events); from = to {
+		to = tieEnd(events, from)
+		tied, known := events[from:to], map[string]bool{}
+		for i, e := range tied {
+			_, isKnown := known[e.State]
+			if !isKnown {
+				known[e.State] = r.mayReturnTo(e.State, tied) || r.mayReturnTo(e.State, earlier)
+			}
+			mayMove[from+i] = known[e.State]
+		}
+		earlier = nil
+		if len(tied) > 1 {
+			earlier = tied
 		}
 	}
 	return mayMove
+}
+
+// mayReturnTo reports whether a transition leads to a state from another one that some event has.
+func (r *Reading) mayReturnTo(state string, events []eventlog.Event) bool {
+	return slices.ContainsFunc(events, func(e eventlog.Event) bool { return e.State != state && r.joined[[2]string{e.State, state}] })
 }
 
 // fitsInOrder reports whether events fit one after the other, for an instance in a state.

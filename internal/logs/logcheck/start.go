@@ -35,7 +35,7 @@ func (r *Reading) start(c eventlog.Case) Start {
 			s.By = &Step{Action: first.Action, To: first.To}
 		}
 	}
-	beforeTie := r.stateBeforeTie(s.State, c.Events[:tieEnd(c.Events, 0)])
+	beforeTie := r.stateBeforeTie(s.State, c.Events)
 	if beforeTie != "" {
 		s.State, s.By = beforeTie, nil
 	}
@@ -43,15 +43,20 @@ func (r *Reading) start(c eventlog.Case) Start {
 	return s
 }
 
-// stateBeforeTie returns the state in which to adopt a case whose first events are tied, if they do not fit the state that the first of
-// them suggests. It is one from which they fit in some order, which the shard then finds. It returns "" if none is needed or known.
-func (r *Reading) stateBeforeTie(suggested string, tied []eventlog.Event) string {
-	const maxEvents = 6
+// maxFirstEvents is how many events of a case choose the state in which it is adopted.
+const maxFirstEvents = 32
+
+// stateBeforeTie returns the state in which to adopt a case whose first events are tied, if its events do not fit the state that the first
+// suggests. It is the one from which most fit in some order, which the shard then finds. It returns "" if none is needed or known.
+func (r *Reading) stateBeforeTie(suggested string, events []eventlog.Event) (best string) {
+	const maxTied = 6
+	events = events[:min(len(events), maxFirstEvents)]
+	tied := events[:min(tieEnd(events, 0), maxTied)]
 	isOpen := suggested != "" && len(tied) > 1 && !r.old // no search moves an event to its old state
-	if !isOpen || r.fitsInOrder(suggested, tied) {
+	if !isOpen || r.fitsInOrder(suggested, events) {
 		return ""
 	}
-	tied = tied[:min(len(tied), maxEvents)]
+	most := max(len(tied)-1, r.fitting(suggested, events, 0))
 	for i := range tied {
 		b := r.beginnings.Of(r.firstRecord(&tied[i]))
 		states := []string{b.State}
@@ -59,23 +64,43 @@ func (r *Reading) stateBeforeTie(suggested string, tied []eventlog.Event) string
 			states = append(states, way.From)
 		}
 		for _, state := range states {
-			if state != "" && r.fitsInSomeOrder(state, tied) {
-				return state
+			fit := r.fitting(state, events, maxSwaps)
+			if state != "" && fit > most {
+				best, most = state, fit
 			}
 		}
 	}
-	return ""
+	return best
 }
 
-// fitsInSomeOrder reports whether a few events can all happen, for an instance in a state.
-func (r *Reading) fitsInSomeOrder(state string, events []eventlog.Event) bool {
-	for i := range events {
-		next, fits := r.follow(state, &events[i])
-		if fits && r.fitsInSomeOrder(next, slices.Concat(events[:i], events[i+1:])) {
-			return true
+// maxSwaps bounds the search of fitting. It is enough for all orders of six events.
+const maxSwaps = 2000
+
+// fitting returns how many of the first events can happen to an instance in a state, in the best order of their ties. swaps bounds how
+// often it tries an event before its turn, so with 0 it keeps the order of the file.
+func (r *Reading) fitting(state string, events []eventlog.Event, swaps int) int {
+	var search func(state string, tied, later []eventlog.Event) int
+	search = func(state string, tied, later []eventlog.Event) (most int) {
+		if len(tied) == 0 && len(later) > 0 {
+			end := tieEnd(later, 0)
+			tied, later = later[:end], later[end:]
 		}
+		for i := 0; i < len(tied) && most < len(tied)+len(later); i++ {
+			rest := tied[1:]
+			if i > 0 {
+				if swaps == 0 {
+					break
+				}
+				rest, swaps = slices.Concat(tied[:i], tied[i+1:]), swaps-1
+			}
+			next, fits := r.follow(state, &tied[i])
+			if fits {
+				most = max(most, 1+search(next, rest, later))
+			}
+		}
+		return most
 	}
-	return len(events) == 0
+	return search(state, nil, events)
 }
 
 // beginsInLog reports whether the log itself says that a case begins with its first event.
@@ -105,23 +130,17 @@ func (r *Reading) firstRecord(e *eventlog.Event) lookup.FirstRecord {
 	return first
 }
 
-// likelyState chooses among the states in which ways begin: the one from which the specification allows most of the first events. Of
-// equals it takes the one before which most can have happened, so that rules assume least. It returns "" without ways.
+// likelyState chooses among the states in which ways begin: the one from which the specification allows most of the first events, in any
+// order of their ties, and then in that of the file. Of equals it takes the one before which most can have happened, so that rules assume
+// least. It returns "" without ways.
 func (r *Reading) likelyState(ways []model.Transition, events []eventlog.Event) (best string) {
-	const maxEvents, maxStates = 32, 256
-	events = events[:min(len(events), maxEvents)]
-	most := -1
+	const maxStates = 256
+	events = events[:min(len(events), maxFirstEvents)]
+	most := [3]int{-1}
 	for _, way := range ways[:min(len(ways), maxStates)] {
-		state, ok := way.From, true
-		allowed := slices.IndexFunc(events, func(e eventlog.Event) bool {
-			state, ok = r.follow(state, &e)
-			return !ok
-		})
-		if allowed < 0 {
-			allowed = len(events)
-		}
-		if allowed > most || allowed == most && r.actionsBefore(way.From) > r.actionsBefore(best) {
-			best, most = way.From, allowed
+		score := [3]int{r.fitting(way.From, events, maxSwaps), r.fitting(way.From, events, 0), r.actionsBefore(way.From)}
+		if slices.Compare(score[:], most[:]) > 0 {
+			best, most = way.From, score
 		}
 	}
 	return best

@@ -42,3 +42,46 @@ transitions:
 		}
 	}
 }
+
+func TestATieProvesNothingAtTheStartOfAnExport(t *testing.T) {
+	const line = `name: line
+transitions:
+  - [idle, dial, ringing]
+  - [ringing, answer, talking]
+  - [talking, hold, held]
+  - [held, resume, talking]
+  - [talking, hang_up, idle]
+  - [idle, remove, gone]
+  - [gone, bill, billed]
+  - [billed, settle, settled]
+  - {action: note, in: [idle, gone, billed, settled]}`
+	const timedLine = line + "\ntimeouts: {held: 1d}"
+	const actions, states = "case,action,time ", "case,status,time "
+	adopt := Options{Adopt: true}
+	for _, c := range []struct {
+		name, spec, table string
+		opts              Options
+		isProved          bool
+	}{
+		{"a return to the initial state", line, states + "a,idle,@1 a,talking,@1", Options{}, false},
+		{"a complete log", line, states + "a,idle,@1 a,talking,@1", Options{Complete: true}, true},
+		{"no way back to it", line, states + "a,idle,@1 a,billed,@1", Options{}, true},
+		{"a later time", line, states + "a,idle,@1 a,talking,@2", Options{}, true},
+		{"a guessed state", line, actions + "a,note,@1 a,settle,@2 a,bill,@2", adopt, false},
+		{"a guessed state without a tie", line, actions + "a,note,@1 a,settle,@2 a,bill,@3", adopt, true},
+		{"the first row is the last", line, states + "a,idle,@1 a,talking,@1 a,ringing,@1 a,gone,@2", adopt, false},
+		{"no row leads on", line, states + "a,idle,@1 a,talking,@1 a,ringing,@1 a,billed,@2", adopt, true},
+		{"a cycle from its other state", line, actions + "a,resume,@1 a,hold,@1 a,hang_up,@2", adopt, false},
+		{"a cycle from no state", line, actions + "a,resume,@1 a,hold,@1 a,remove,@2", adopt, true},
+		{"a timeout in one order", timedLine, states + "a,talking,@1 a,held,@1", adopt, false},
+		{"a timeout after a later time", timedLine, states + "a,talking,@1 a,held,@2", adopt, true},
+		{"a repeat after a tie", timedLine, states + "a,idle,@1 a,ringing,@2 a,held,@3 a,talking,@3 a,talking,@4", Options{}, false},
+		{"a repeat that comes too late", timedLine, states + "a,idle,@1 a,ringing,@2 a,held,@3 a,talking,@3 a,talking,@9", Options{}, true},
+	} {
+		got := strings.Join(findingsOf(t, c.spec, c.table, c.opts), " ")
+		isProved := strings.Contains(got, "forbidden") || strings.Contains(got, "timeout")
+		if isProved != c.isProved {
+			t.Errorf("%s: got %q", c.name, got)
+		}
+	}
+}
