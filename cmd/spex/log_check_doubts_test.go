@@ -24,7 +24,6 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 		waits  = "case,activity,time,fee|a,submit,@1,1|b,submit,@30,1"
 		object = `{"at":"@1","loan":{"case":"a","event":"submit",`
 	)
-	zeros, funded := strings.Repeat("\x00", 60), `{"at":"@2","loan":{"case":"a","event":"fund"}}`
 	event := func(id, at string) string {
 		return `<trace><string key="concept:name" value="` + id + `"/><event><string key="concept:name" value="submit"/><string key="desk" value="` + id +
 			`"/><date key="time:timestamp" value="` + at + `"/></event></trace>`
@@ -63,8 +62,6 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 		{"JSON from copy", object + `"note":"a 3\\" nail"}}`, "", cli.ExitFailed, []string{"psql -At", "!--skip-bad-lines"}},
 		{"JSON from copy, skipped", object + `"fee":1}}|` + object + `"note":"\\"x\\""}}`, "--skip-bad-lines", 1, []string{"1 unreadable record", "steps may be missing", "psql -At"}},
 		{"JSON below a header", " j |-----| " + object + `"fee":1}}|(1 row)`, "", cli.ExitFailed, []string{"psql -At", "!--skip-bad-lines"}},
-		{"zeros", object + `"fee":1}}|` + zeros + funded, "", cli.ExitFailed, []string{"zero bytes", "--skip-bad-lines"}},
-		{"zeros, skipped", object + `"fee":1}}|` + zeros + funded, "--skip-bad-lines", 1, []string{"1 unreadable record", "possible deviation", "!DEVIATION"}},
 		{"other bad JSON", object + `"path":"C:\\"}}|{oops}`, "", cli.ExitFailed, []string{"--skip-bad-lines", "!psql"}},
 		{"no usual name for the case", "case,case id,action|1,1,submit", "", cli.ExitFailed, []string{"found no column for the case", "!concept:name"}},
 		{"padded names", " loan_id  ; action  ; at   ;fee|a;submit;@1;1", "-o json", 0, []string{`the instance from \"loan_id\", the activity from \"action\"`}},

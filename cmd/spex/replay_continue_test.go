@@ -59,7 +59,9 @@ func TestReplayContinuesCases(t *testing.T) {
 		{name: "a late state", first: states + "c,draft,@1|c,review,@2|c,funded,@9", second: states + "c,review,@3|c,approved,@4",
 			want: "initialisation>draft submit>review unknown>funded!", refusal: `line 3 has "approved" at`},
 		{name: "another event", first: actions + "c,submit,@1|c,approve,@2|c,fund,@3", second: actions + "c,submit,@1|c,decline,@2", want: funded, refusal: `where the instance has "approve" at`},
-		{name: "equal times in another order", first: actions + "c,submit,@1|c,approve,@2|c,fund,@2", second: actions + "c,fund,@2|c,approve,@2|c,repay,@3", want: funded, refusal: "in the other order"},
+		{name: "equal times in another order", first: actions + "c,submit,@1|c,approve,@2|c,fund,@2", second: actions + "c,fund,@2|c,approve,@2|c,repay,@3", want: funded + " repay>closed"},
+		{name: "states of equal times in another order", first: states + "c,draft,@1|c,review,@1|c,approved,@1", second: states + "c,approved,@1|c,draft,@1|c,review,@1|c,funded,@3", want: funded},
+		{name: "another event among equal times", first: actions + "c,submit,@1|c,approve,@2|c,fund,@2", second: actions + "c,fund,@2|c,decline,@2|c,approve,@2", want: funded, refusal: "does not go on"},
 		{name: "no times", first: "case,activity|c,submit|c,approve|c,fund", second: "case,activity|c,repay", want: funded, refusal: "without times"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -89,6 +91,15 @@ func TestReplayContinuesCases(t *testing.T) {
 		if got := s.history("w"); got != "initialisation>draft submit>review" {
 			t.Errorf("steps %s", got)
 		}
+	})
+	t.Run("a refused case fails the gate", func(t *testing.T) {
+		s, replay := session{t, sh}, "replay - --spec loan --concurrency 1 --continue --namespace misfit"
+		s.says("spec apply loan.yaml --namespace misfit", 0)
+		sh.stdin = logText(actions + "m,submit,@1|m,approve,@3")
+		s.says(replay, 0)
+		sh.stdin = logText(actions + "m,decline,@2")
+		s.says(replay, 3)
+		s.says("deviations --fail-on-deviation --namespace misfit", 1, "refused")
 	})
 	t.Run("after a deletion", func(t *testing.T) {
 		s := session{t, sh}

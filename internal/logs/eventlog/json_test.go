@@ -145,3 +145,20 @@ func TestEndlessJSON(t *testing.T) {
 		}
 	}
 }
+
+// Zero bytes behind the part that shows the format stand for lost records, right before the next one.
+func TestZerosAreUnreadableRecords(t *testing.T) {
+	text := orderRecord + strings.Repeat("\n", 2*maxHeader) + strings.Repeat("\x00", 40) + strings.Replace(payRecord, "pay", "ship", 1)
+	if _, err := read(text, "l.json", Options{}); err == nil || !strings.Contains(err.Error(), "zero bytes stand") {
+		t.Errorf("got %v", err)
+	}
+	log, err := New(strings.NewReader(text), "l.json", Options{SkipBadLines: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for c, err := range log.Cases() {
+		if err != nil || fmt.Sprint(c.Unreadable) != "[0 2 0]" {
+			t.Errorf("got %v, %v", c.Unreadable, err)
+		}
+	}
+}

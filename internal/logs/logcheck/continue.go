@@ -46,12 +46,17 @@ func (h History) HasOtherTimes(p *Plan) bool {
 // Continue returns the plan of a case whose instance exists. The case may repeat stored steps, all of them or those from some time on,
 // and may go on after the last one. Of several places that fit, it gets the one at which it repeats most. ok is false if none
 // fits: the case has an event that belongs before the last stored step, and is none of them.
-func (r *Reading) Continue(c eventlog.Case, h History) (p Plan, ok bool) {
-	p, ok = r.continueInOrder(c, h)
-	if ok {
-		return p, true
+func (r *Reading) Continue(c eventlog.Case, gaps Gaps, h History) (p Plan, ok bool) {
+	// The earlier export may have had another order, and other faults, for which it has taken repeats for steps or not.
+	for _, c := range []eventlog.Case{c, r.inStoredOrder(c, h)} {
+		for _, repeats := range []bool{gaps.Repeats, !gaps.Repeats} {
+			p, ok = r.continueAs(c, Gaps{Repeats: repeats}, h)
+			if ok {
+				return p, true
+			}
+		}
 	}
-	return r.continueInOrder(r.inStoredOrder(c, h), h)
+	return Plan{}, false
 }
 
 // inStoredOrder returns a copy of a case in which the stored events of each tie have the order of their steps, since two exports may list
@@ -90,13 +95,13 @@ func (r *Reading) isEventOf(s *spexv1.Step, e *eventlog.Event) bool {
 	return r.records(s, e) && (s.GetSeq() == 1 || sameData(e.Data.Map(), s.GetData(), r.def.GetData(), sameText))
 }
 
-// continueInOrder is Continue for the order that the events have.
-func (r *Reading) continueInOrder(c eventlog.Case, h History) (p Plan, ok bool) {
-	p = r.Plan(c)
+// continueAs is Continue for the order that the events have, and for just these gaps.
+func (r *Reading) continueAs(c eventlog.Case, gaps Gaps, h History) (p Plan, ok bool) {
+	p = r.PlanWith(c, gaps)
 	if first := h.At(1); first != nil {
 		// The event is a step if it came after the beginning, or if an earlier replay has stored it as one.
 		created := p.Start.Created && timeOf(first).Equal(p.Start.Time) && h.At(2).GetAction() != c.Events[0].Activity
-		p.Steps = r.steps(c.Events, first.GetState(), created)
+		p.Steps = r.steps(c.Events, first.GetState(), created, gaps)
 	}
 	// Without the first step, only a step that is kept shows that the case is whole.
 	if len(c.Events) == 0 || (h.At(1) != nil || p.Seq(len(p.Steps)) > h[0].GetSeq()) && p.fits(h, r.def.GetData()) {
@@ -107,7 +112,7 @@ func (r *Reading) continueInOrder(c eventlog.Case, h History) (p Plan, ok bool) 
 		if at := timeOf(before); at.IsZero() || begins.IsZero() || at.After(begins) || i+1 < len(h) && timeOf(h[i+1]).Before(begins) {
 			continue
 		}
-		if p.After, p.Steps = before.GetSeq(), r.steps(c.Events, before.GetState(), false); p.fits(h, r.def.GetData()) {
+		if p.After, p.Steps = before.GetSeq(), r.steps(c.Events, before.GetState(), false, gaps); p.fits(h, r.def.GetData()) {
 			return p, true
 		}
 	}
@@ -126,7 +131,7 @@ func (r *Reading) StoredWithOtherTimes(p *Plan, h History) *eventlog.Rival {
 			continue
 		}
 		retimed, _ := r.withRival(p.Case, v, asTime)
-		other, fits := r.Continue(retimed, h)
+		other, fits := r.Continue(retimed, Gaps{}, h)
 		ends := other.After + uint64(len(other.Steps))
 		if fits && last <= ends && ends < last+uint64(len(p.Steps)) {
 			return v.Rival

@@ -1,7 +1,6 @@
 package logcheck
 
 import (
-	"slices"
 	"time"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
@@ -14,11 +13,13 @@ import (
 type Gaps struct {
 	// Start stands for the steps before the log began, and Unreadable for the lines of eventlog.Case.Unreadable.
 	Start, Unreadable bool
+	// Repeats stands for the rows that repeat a state, and are steps in another order of a tie.
+	Repeats bool
 }
 
 // MayHaveGaps reports whether Judge.Check can find any gaps in a case.
 func (r *Reading) MayHaveGaps(c eventlog.Case) bool {
-	return c.Unreadable != nil || r.mayHaveBegunEarlier(c)
+	return c.Unreadable != nil || r.mayHaveBegunEarlier(c) || r.mayHideSteps(c.Events)
 }
 
 // mayHaveBegunEarlier reports whether a case is begun in the initial state, although neither its first row nor the user says that it is new.
@@ -45,11 +46,14 @@ func (j *Judge) withGaps(c eventlog.Case, end time.Time, res Result) Result {
 			res = other
 		}
 	}
+	if deviations(res.Findings) > 0 && j.reading.mayHideSteps(c.Events) {
+		try(Gaps{Repeats: true})
+	}
 	if deviations(res.Findings) > 0 && j.reading.mayHaveBegunEarlier(c) {
-		try(Gaps{Start: true})
+		try(Gaps{Repeats: res.Gaps.Repeats, Start: true})
 	}
 	if deviations(res.Findings) > 0 && c.Unreadable != nil {
-		try(Gaps{Start: res.Gaps.Start, Unreadable: true})
+		try(Gaps{Repeats: res.Gaps.Repeats, Start: res.Gaps.Start, Unreadable: true})
 	}
 	return res
 }
@@ -72,7 +76,7 @@ type Rows struct {
 
 // RowsOf returns what a log leaves open about a plan whose case has some gaps.
 func RowsOf(p *Plan, gaps Gaps) Rows {
-	if !slices.ContainsFunc(p.Events, func(e eventlog.Event) bool { return e.Tied }) {
+	if !hasTies(p.Events) {
 		return Rows{plan: p, gaps: gaps}
 	}
 	return Rows{p, gaps, p.ties()}

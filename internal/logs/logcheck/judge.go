@@ -144,7 +144,7 @@ func (j *Judge) Check(c eventlog.Case, end time.Time) Result {
 }
 
 func (j *Judge) check(trial *fsm.Trial, c eventlog.Case, gaps Gaps, end time.Time) Result {
-	p := j.reading.Plan(c)
+	p := j.reading.PlanWith(c, gaps)
 	res := Result{Adopted: p.Start.Adopted, Gaps: gaps, bare: p.Bare()}
 	before := trial.Reports()
 	stored, refusal := j.judge(trial, &p, RowsOf(&p, gaps), end, func(s *fsm.Checked) {

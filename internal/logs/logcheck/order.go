@@ -21,6 +21,10 @@ func tieEnd(events []eventlog.Event, i int) int {
 	return i
 }
 
+func hasTies(events []eventlog.Event) bool {
+	return slices.ContainsFunc(events, func(e eventlog.Event) bool { return e.Tied })
+}
+
 // tieCloseTimes ties the rows of a case whose times differ, and still prove no order: two threads may have raced, or the earlier time
 // stands for a whole day, minute or second.
 func (r *Reading) tieCloseTimes(events []eventlog.Event) {

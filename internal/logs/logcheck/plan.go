@@ -106,9 +106,12 @@ func (p *Plan) Reached(n int) int {
 }
 
 // Plan returns the plan of a case.
-func (r *Reading) Plan(c eventlog.Case) Plan {
+func (r *Reading) Plan(c eventlog.Case) Plan { return r.PlanWith(c, Gaps{}) }
+
+// PlanWith returns the plan of a case that has some gaps.
+func (r *Reading) PlanWith(c eventlog.Case, gaps Gaps) Plan {
 	start := r.start(c)
-	return Plan{Case: c, Start: start, Steps: r.steps(c.Events, cmp.Or(start.State, r.initial), start.Created), After: 1}
+	return Plan{Case: c, Start: start, Steps: r.steps(c.Events, cmp.Or(start.State, r.initial), start.Created, gaps), After: 1}
 }
 
 // Stepless returns the events that come right before the i-th step of a plan, and that rules need although they are no steps: they may
@@ -146,8 +149,12 @@ func (r *Reading) creates(e *eventlog.Event) bool {
 }
 
 // steps returns the steps of events, for an instance in a state. created is as in Start.
-func (r *Reading) steps(events []eventlog.Event, state string, created bool) []Step {
-	steps, mayMove := make([]Step, 0, len(events)), r.repeatsThatMayMove(events, state)
+func (r *Reading) steps(events []eventlog.Event, state string, created bool, gaps Gaps) []Step {
+	steps := make([]Step, 0, len(events))
+	var mayMove []bool
+	if r.mayHideSteps(events) && (gaps.Repeats || !r.fitsInOrder(state, events)) {
+		mayMove = r.repeatsThatMayMove(events)
+	}
 	for i := range events {
 		e := &events[i]
 		atStart := i == 0 && state == r.initial
@@ -171,16 +178,13 @@ func (r *Reading) steps(events []eventlog.Event, state string, created bool) []S
 	return steps
 }
 
-// repeatsThatMayMove tells for each event of a log of states alone whether it may be a step in another order, although it repeats the state
-// in that of the file. It returns nil if an instance in the given state can have no fault that another order would avoid.
-func (r *Reading) repeatsThatMayMove(events []eventlog.Event, state string) []bool {
-	if r.mode != StatesAlone || r.old {
-		return nil
-	}
-	onlyTransitions := len(r.def.GetRules()) == 0 && !HasDeadlines(r.def)
-	if onlyTransitions && r.fitsInOrder(state, events) {
-		return nil
-	}
+// mayHideSteps reports whether a row that repeats the state may be a step in another order, as in a log of states alone with ties.
+func (r *Reading) mayHideSteps(events []eventlog.Event) bool {
+	return r.mode == StatesAlone && !r.old && hasTies(events)
+}
+
+// repeatsThatMayMove tells for each event whether another order may make it a step, if it repeats the state in that of the file.
+func (r *Reading) repeatsThatMayMove(events []eventlog.Event) []bool {
 	mayMove := make([]bool, len(events))
 	var earlier []eventlog.Event // the tie before, unless it is a single row
 	for from, to := 0, 0; from < len(events); from = to {

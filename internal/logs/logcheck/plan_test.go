@@ -20,7 +20,7 @@ func TestDataOfAMissedStep(t *testing.T) {
 	} {
 		r := Reading{names: &names{initial: "new", follows: tc.follows}, mode: StatesAlone, old: true}
 		events := []eventlog.Event{{From: "paid", State: tc.state, Data: data}}
-		p := Plan{Case: eventlog.Case{Events: events}, Steps: r.steps(events, "open", false)}
+		p := Plan{Case: eventlog.Case{Events: events}, Steps: r.steps(events, "open", false, Gaps{})}
 		if got := p.Data(0); got != tc.want {
 			t.Errorf("%s: got %q, want %q", tc.name, got, tc.want)
 		}

@@ -85,3 +85,13 @@ transitions:
 		}
 	}
 }
+
+// A tied row that repeats the state becomes a step only to explain a fault. Otherwise it is listed as it would be without the tie.
+func TestARepeatInACorrectTieIsNoStep(t *testing.T) {
+	const lamp = "name: lamp\ntransitions: [[dark, light, lit], [lit, dim, lit], [lit, douse, dark]]\ntimeouts: {lit: 9d}"
+	const table = "case,status,time\na,dark,2015-03-01\na,lit,2015-03-02\na,lit,2015-03-03\na,dark,2015-03-03\n"
+	s, err := jobOf(t, lamp, table, Options{}, func(*Result) error { return nil }).Run(t.Context())
+	if err != nil || s.Repeats.Doubtful != 1 {
+		t.Errorf("%+v, %v", s, err)
+	}
+}

@@ -164,6 +164,9 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 			untimed := log.Given().Timestamp == eventlog.NoColumn
 			runErr = r.doubts.store(ctx, c, f.spec, chosen && !untimed)
 		}
+		if runErr == nil && f.continues {
+			runErr = r.misfits.store(ctx, c, f.spec)
+		}
 		bar.Stop()
 		inputs.PrintLogNotes(a, log)
 		r.noteReading(a)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -24,6 +25,7 @@ const maxGenerations = 100
 type caseRun struct {
 	replayer *replayer
 	logcheck.Plan
+	gaps logcheck.Gaps
 	rows logcheck.Rows
 	// generation is part of the request ids; see replayRequestID.
 	generation uint64
@@ -82,6 +84,7 @@ func (r *replayer) playCase(ctx context.Context, c eventlog.Case) error {
 	if err != nil {
 		return fmt.Errorf("instance %q: %w", c.ID, err)
 	}
+	name := strings.TrimPrefix(c.ID, r.doubts.prefix)
 	c.ID = cmp.Or(former, c.ID)
 	run := caseRun{replayer: r}
 	err = run.play(ctx, c)
@@ -91,6 +94,7 @@ func (r *replayer) playCase(ctx context.Context, c eventlog.Case) error {
 	}
 	r.errs.Add(int64(len(c.Events) - run.finish()))
 	r.add(&run.tally)
+	r.misfits.add(name, len(c.Events), !errors.Is(err, errDoesNotFit))
 	if err == nil {
 		return r.examine(ctx, &run)
 	}
@@ -154,7 +158,11 @@ func (r *replayer) readFindings(ctx context.Context, id string) error {
 
 // play records a case, as far as the cluster accepts it.
 func (c *caseRun) play(ctx context.Context, one eventlog.Case) error {
-	c.Plan = c.replayer.reading.Plan(one)
+	gaps, err := c.replayer.doubts.gapsOf(c.replayer, one)
+	if err != nil {
+		return err
+	}
+	c.Plan, c.gaps = c.replayer.reading.PlanWith(one, gaps), gaps
 	if c.replayer.continues {
 		if err := c.resume(ctx); err != nil {
 			return err
@@ -164,10 +172,6 @@ func (c *caseRun) play(ctx context.Context, one eventlog.Case) error {
 		if err := c.beginAnew(ctx); err != nil {
 			return err
 		}
-	}
-	gaps, err := c.replayer.doubts.gapsOf(c)
-	if err != nil {
-		return err
 	}
 	c.rows = logcheck.RowsOf(&c.Plan, gaps)
 	return c.playSteps(ctx)

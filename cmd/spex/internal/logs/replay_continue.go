@@ -46,7 +46,7 @@ func (c *caseRun) resume(ctx context.Context) error {
 		return err
 	}
 	last := history.Last()
-	plan, ok := c.replayer.reading.Continue(c.Case, history)
+	plan, ok := c.replayer.reading.Continue(c.Case, c.gaps, history)
 	if !ok {
 		return fmt.Errorf("%w: %s", errDoesNotFit, c.replayer.reading.Misfit(c.Case, history, cli.ShowTime))
 	}
@@ -78,7 +78,7 @@ func (c *caseRun) beginAnew(ctx context.Context) error {
 			return readErr
 		}
 		if len(history) > 0 {
-			plan, ok := c.replayer.reading.Continue(c.Case, history)
+			plan, ok := c.replayer.reading.Continue(c.Case, c.gaps, history)
 			if c.later = ok && plan.After > 1; c.later && (c.Start.Adopted || len(c.Steps) == 0 || c.Seq(len(c.Steps)-1) > history.Last().GetSeq()) {
 				return errGoesOn
 			}

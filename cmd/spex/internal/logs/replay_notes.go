@@ -13,12 +13,16 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/cli"
+	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/node/api"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
+
+// replaySource is the name under which a replay tells the cluster what it could not check.
+const replaySource = "spex-replay"
 
 // doubtCount counts the cases whose result depends on how the log is read, which the cluster cannot know. It is safe for concurrent use.
 type doubtCount struct {
@@ -47,7 +51,7 @@ func (d *doubtCount) add(c *caseRun) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	res, err := d.checkLocked(c)
+	res, err := d.checkLocked(c.replayer, c.Case)
 	if err != nil {
 		return err
 	}
@@ -71,25 +75,25 @@ func (d *doubtCount) add(c *caseRun) error {
 }
 
 // gapsOf returns the gaps that explain faults of a case, which the cluster must know before it gets the steps.
-func (d *doubtCount) gapsOf(c *caseRun) (logcheck.Gaps, error) {
-	if !c.replayer.reading.MayHaveGaps(c.Case) {
+func (d *doubtCount) gapsOf(r *replayer, c eventlog.Case) (logcheck.Gaps, error) {
+	if !r.reading.MayHaveGaps(c) {
 		return logcheck.Gaps{}, nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	res, err := d.checkLocked(c)
+	res, err := d.checkLocked(r, c)
 	return res.Gaps, err
 }
 
 // checkLocked judges a case as log check does.
-func (d *doubtCount) checkLocked(c *caseRun) (res logcheck.Result, err error) {
+func (d *doubtCount) checkLocked(r *replayer, c eventlog.Case) (res logcheck.Result, err error) {
 	if d.judge == nil {
 		d.rivalled = map[string]int64{}
-		if d.judge, err = logcheck.NewJudge(c.replayer.reading); err != nil {
+		if d.judge, err = logcheck.NewJudge(r.reading); err != nil {
 			return res, err
 		}
 	}
-	return d.judge.Check(c.Case, c.replayer.clock.end), nil
+	return d.judge.Check(c, r.clock.end), nil
 }
 
 // store adds the cases that another column would change to the cluster's list of what was not checked. If there are none, and the
@@ -97,7 +101,7 @@ func (d *doubtCount) checkLocked(c *caseRun) (res logcheck.Result, err error) {
 func (d *doubtCount) store(ctx context.Context, c *client.Client, specName string, chosen bool) error {
 	count := &spexv1.RecordCount{Spec: specName, Reason: ledger.RivalColumn.String(), Input: d.input.Load(), Count: d.rivalledCases}
 	records := &spexv1.SourceRecords{Counts: []*spexv1.RecordCount{count}}
-	req := &spexv1.SetWatermarkRequest{Source: "spex-replay", Records: records}
+	req := &spexv1.SetWatermarkRequest{Source: replaySource, Records: records}
 	switch {
 	case d.rivalledCases > 0:
 		question := slices.Sorted(maps.Keys(d.rivalled))[0]
@@ -108,6 +112,39 @@ func (d *doubtCount) store(ctx context.Context, c *client.Client, specName strin
 		records.ReadAgain = []uint64{count.Input}
 	default:
 		return nil
+	}
+	if _, err := c.SetWatermark(ctx, req); err != nil {
+		return fmt.Errorf("update the list of what was not checked: %w", err)
+	}
+	return nil
+}
+
+// misfitCount counts the cases that were not stored, since they do not go on after the steps of their instances. It is safe for
+// concurrent use.
+type misfitCount struct {
+	// input is a checksum of the name and the length of each case. It identifies the log, whatever its prefix.
+	input, count atomic.Uint64
+}
+
+// add looks at a case that was played. name is its id without the prefix.
+func (m *misfitCount) add(name string, events int, fits bool) {
+	m.input.Add(xxhash.Sum64(fmt.Appendln(nil, name, events)))
+	if !fits {
+		m.count.Add(1)
+	}
+}
+
+// store adds the misfits to the cluster's list of what was not checked. If there are none, it clears what earlier replays of the log have
+// added. Call it after the run.
+func (m *misfitCount) store(ctx context.Context, c *client.Client, specName string) error {
+	count := &spexv1.RecordCount{Spec: specName, Reason: ledger.RefusedRecord.String(), Input: m.input.Load(), Count: m.count.Load()}
+	records := &spexv1.SourceRecords{Counts: []*spexv1.RecordCount{count}}
+	req := &spexv1.SetWatermarkRequest{Source: replaySource, Records: records}
+	if count.Count == 0 {
+		records.ReadAgain = []uint64{count.Input}
+	} else {
+		count.Detail = "An export does not go on after the stored steps of an instance. Replay it again to see the lines."
+		req.Run = count.Input // a replay that is repeated counts once
 	}
 	if _, err := c.SetWatermark(ctx, req); err != nil {
 		return fmt.Errorf("update the list of what was not checked: %w", err)

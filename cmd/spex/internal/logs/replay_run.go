@@ -40,6 +40,7 @@ type replayer struct {
 	reading    *logcheck.Reading
 	definition *client.Specification
 	clock      logClock
+	misfits    misfitCount
 	findings   replayFindings
 
 	cases, done, events, ok, still, not, errs atomic.Int64
