@@ -50,7 +50,7 @@ func (r *Reading) Continue(c eventlog.Case, gaps Gaps, h History) (p Plan, ok bo
 	// The earlier export may have had another order, and other faults, for which it has taken repeats for steps or not.
 	for _, c := range []eventlog.Case{c, r.inStoredOrder(c, h)} {
 		for _, repeats := range []bool{gaps.Repeats, !gaps.Repeats} {
-			p, ok = r.continueAs(c, Gaps{Repeats: repeats}, h)
+			p, ok = r.continueAs(c, Gaps{Repeats: repeats, OtherState: gaps.OtherState}, h)
 			if ok {
 				return p, true
 			}

@@ -15,11 +15,19 @@ type Gaps struct {
 	Start, Unreadable bool
 	// Repeats stands for the rows that repeat a state, and are steps in another order of a tie.
 	Repeats bool
+	// OtherState stands for the steps that have led to another state of adoption than the first of some tied rows suggests.
+	OtherState bool
 }
 
 // MayHaveGaps reports whether Judge.Check can find any gaps in a case.
 func (r *Reading) MayHaveGaps(c eventlog.Case) bool {
-	return c.Unreadable != nil || r.mayHaveBegunEarlier(c) || r.mayHideSteps(c.Events)
+	isOpen := r.mayHideSteps(c.Events) || r.mayBeAdoptedAtTie(c)
+	return isOpen || c.Unreadable != nil || r.mayHaveBegunEarlier(c)
+}
+
+// mayBeAdoptedAtTie reports whether adoption is asked for, and several rows may be the first of a case.
+func (r *Reading) mayBeAdoptedAtTie(c eventlog.Case) bool {
+	return r.opts.Adopt && len(c.Events) > 1 && c.Events[1].Tied
 }
 
 // mayHaveBegunEarlier reports whether a case is begun in the initial state, although neither its first row nor the user says that it is new.
@@ -49,11 +57,16 @@ func (j *Judge) withGaps(c eventlog.Case, end time.Time, res Result) Result {
 	if deviations(res.Findings) > 0 && j.reading.mayHideSteps(c.Events) {
 		try(Gaps{Repeats: true})
 	}
+	if deviations(res.Findings) > 0 && j.reading.mayBeAdoptedAtTie(c) {
+		try(Gaps{Repeats: res.Gaps.Repeats, OtherState: true})
+	}
 	if deviations(res.Findings) > 0 && j.reading.mayHaveBegunEarlier(c) {
 		try(Gaps{Repeats: res.Gaps.Repeats, Start: true})
 	}
 	if deviations(res.Findings) > 0 && c.Unreadable != nil {
-		try(Gaps{Repeats: res.Gaps.Repeats, Start: res.Gaps.Start, Unreadable: true})
+		gaps := res.Gaps
+		gaps.Unreadable = true
+		try(gaps)
 	}
 	return res
 }

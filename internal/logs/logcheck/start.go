@@ -12,7 +12,7 @@ import (
 
 // start returns how a case begins. Package lookup decides what its first event shows. But a log is taken to be complete, unless that
 // event has an old state, or the user asks for adoption.
-func (r *Reading) start(c eventlog.Case) Start {
+func (r *Reading) start(c eventlog.Case, gaps Gaps) Start {
 	if c.Begin != nil {
 		return Start{State: c.Begin.State, Time: c.Begin.Time, Line: c.Begin.Line, Resolution: c.Begin.Resolution}
 	}
@@ -35,7 +35,7 @@ func (r *Reading) start(c eventlog.Case) Start {
 			s.By = &Step{Action: first.Action, To: first.To}
 		}
 	}
-	beforeTie := r.stateBeforeTie(s.State, c.Events)
+	beforeTie := r.stateBeforeTie(s.State, c.Events, gaps.OtherState)
 	if beforeTie != "" {
 		s.State, s.By = beforeTie, nil
 	}
@@ -48,15 +48,19 @@ const maxFirstEvents = 32
 
 // stateBeforeTie returns the state in which to adopt a case whose first events are tied, if its events do not fit the state that the first
 // suggests. It is the one from which most fit in some order, which the shard then finds. It returns "" if none is needed or known.
-func (r *Reading) stateBeforeTie(suggested string, events []eventlog.Event) (best string) {
+// With wantsOther, the suggested state is ruled out, even if it fits.
+func (r *Reading) stateBeforeTie(suggested string, events []eventlog.Event, wantsOther bool) (best string) {
 	const maxTied = 6
 	events = events[:min(len(events), maxFirstEvents)]
 	tied := events[:min(tieEnd(events, 0), maxTied)]
 	isOpen := suggested != "" && len(tied) > 1 && !r.old // no search moves an event to its old state
-	if !isOpen || r.fitsInOrder(suggested, events) {
+	if !isOpen || !wantsOther && r.fitsInOrder(suggested, events) {
 		return ""
 	}
-	most := max(len(tied)-1, r.fitting(suggested, events, 0))
+	most, ruledOut := max(len(tied)-1, r.fitting(suggested, events, 0)), ""
+	if wantsOther {
+		most, ruledOut = len(tied)-1, suggested
+	}
 	for i := range tied {
 		b := r.beginnings.Of(r.firstRecord(&tied[i]))
 		states := []string{b.State}
@@ -65,7 +69,7 @@ func (r *Reading) stateBeforeTie(suggested string, events []eventlog.Event) (bes
 		}
 		for _, state := range states {
 			fit := r.fitting(state, events, maxSwaps)
-			if state != "" && fit > most {
+			if state != "" && state != ruledOut && fit > most {
 				best, most = state, fit
 			}
 		}

@@ -74,6 +74,8 @@ transitions:
 		{"a cycle from its other state", line, actions + "a,resume,@1 a,hold,@1 a,hang_up,@2", adopt, false},
 		{"a cycle from no state", line, actions + "a,resume,@1 a,hold,@1 a,remove,@2", adopt, true},
 		{"a timeout in one order", timedLine, states + "a,talking,@1 a,held,@1", adopt, false},
+		{"a timeout from one state", timedLine, actions + "a,resume,@1 a,hold,@1", adopt, false},
+		{"a timeout from each state", timedLine, actions + "a,answer,@1 a,hold,@1", adopt, true},
 		{"a timeout after a later time", timedLine, states + "a,talking,@1 a,held,@2", adopt, true},
 		{"a repeat after a tie", timedLine, states + "a,idle,@1 a,ringing,@2 a,held,@3 a,talking,@3 a,talking,@4", Options{}, false},
 		{"a repeat that comes too late", timedLine, states + "a,idle,@1 a,ringing,@2 a,held,@3 a,talking,@3 a,talking,@9", Options{}, true},
