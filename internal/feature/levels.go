@@ -320,7 +320,7 @@ const (
 	SecondBeginnings = 14
 	// UnsettledRestored: the steps that a restore has lost may be late ones, and excuse the findings that had not settled at the backup.
 	UnsettledRestored = 14
-	// ExportRows: a step of an export may say that its order is open, or that steps are missing before it.
+	// ExportRows: a step of an export may say that its order is open, that its time is coarse, or that steps are missing before it.
 	ExportRows = 14
 	// ListedDrops: a deletion before a deadline, a repeated state that may be a step, and an adoption that nobody has asked for count as
 	// not checked.

@@ -1,7 +1,6 @@
 package logcheck
 
 import (
-	"slices"
 	"time"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
@@ -14,11 +13,21 @@ import (
 type Gaps struct {
 	// Start stands for the steps before the log began, and Unreadable for the lines of eventlog.Case.Unreadable.
 	Start, Unreadable bool
+	// Repeats stands for the rows that repeat a state, and are steps in another order of a tie.
+	Repeats bool
+	// OtherState stands for the steps that have led to another state of adoption than the first of some tied rows suggests.
+	OtherState bool
 }
 
 // MayHaveGaps reports whether Judge.Check can find any gaps in a case.
 func (r *Reading) MayHaveGaps(c eventlog.Case) bool {
-	return c.Unreadable != nil || r.mayHaveBegunEarlier(c)
+	isOpen := r.mayHideSteps(c.Events) || r.mayBeAdoptedAtTie(c)
+	return isOpen || c.Unreadable != nil || r.mayHaveBegunEarlier(c)
+}
+
+// mayBeAdoptedAtTie reports whether adoption is asked for, and several rows may be the first of a case.
+func (r *Reading) mayBeAdoptedAtTie(c eventlog.Case) bool {
+	return r.opts.Adopt && len(c.Events) > 1 && c.Events[1].Tied
 }
 
 // mayHaveBegunEarlier reports whether a case is begun in the initial state, although neither its first row nor the user says that it is new.
@@ -31,6 +40,9 @@ func (r *Reading) mayHaveBegunEarlier(c eventlog.Case) bool {
 	}
 	first := &c.Events[0]
 	namesInitial := r.mode == StatesAlone && first.State == r.initial
+	if namesInitial && r.mayReturnTo(r.initial, c.Events[:tieEnd(c.Events, 0)]) {
+		return true
+	}
 	return !namesInitial && !r.creates(first) && r.beginnings.Of(r.firstRecord(first)).Age != lookup.MustBeNew
 }
 
@@ -42,11 +54,19 @@ func (j *Judge) withGaps(c eventlog.Case, end time.Time, res Result) Result {
 			res = other
 		}
 	}
+	if deviations(res.Findings) > 0 && j.reading.mayHideSteps(c.Events) {
+		try(Gaps{Repeats: true})
+	}
+	if deviations(res.Findings) > 0 && j.reading.mayBeAdoptedAtTie(c) {
+		try(Gaps{Repeats: res.Gaps.Repeats, OtherState: true})
+	}
 	if deviations(res.Findings) > 0 && j.reading.mayHaveBegunEarlier(c) {
-		try(Gaps{Start: true})
+		try(Gaps{Repeats: res.Gaps.Repeats, Start: true})
 	}
 	if deviations(res.Findings) > 0 && c.Unreadable != nil {
-		try(Gaps{Start: res.Gaps.Start, Unreadable: true})
+		gaps := res.Gaps
+		gaps.Unreadable = true
+		try(gaps)
 	}
 	return res
 }
@@ -69,7 +89,7 @@ type Rows struct {
 
 // RowsOf returns what a log leaves open about a plan whose case has some gaps.
 func RowsOf(p *Plan, gaps Gaps) Rows {
-	if !slices.ContainsFunc(p.Events, func(e eventlog.Event) bool { return e.Tied }) {
+	if !hasTies(p.Events) {
 		return Rows{plan: p, gaps: gaps}
 	}
 	return Rows{p, gaps, p.ties()}

@@ -38,6 +38,8 @@ type Start struct {
 	// Time is zero if the log has none. Line is that of the event that shows the beginning, 0 in a case without events.
 	Time time.Time
 	Line int
+	// Resolution is that of Time, as in eventlog.Event.
+	Resolution time.Duration
 }
 
 // Step is a request for a step. Its fields may be empty as in a spexv1.TransitionRequest. An event that repeats the state of its case
@@ -73,6 +75,9 @@ func (p *Plan) Data(i int) rules.Data {
 	return p.EventOf(i).Data
 }
 
+// DoubtMillis returns how many milliseconds after its time a step may have happened, if that time has a resolution.
+func DoubtMillis(resolution time.Duration) uint32 { return uint32(max(resolution.Milliseconds()-1, 0)) }
+
 // Counts reports whether the conformance of the i-th step is that of its event. The first of two steps is forbidden, and so counts.
 func (p *Plan) Counts(i int) bool { return i == 0 || p.Steps[i-1].Event != p.Steps[i].Event }
 
@@ -101,9 +106,12 @@ func (p *Plan) Reached(n int) int {
 }
 
 // Plan returns the plan of a case.
-func (r *Reading) Plan(c eventlog.Case) Plan {
-	start := r.start(c)
-	return Plan{Case: c, Start: start, Steps: r.steps(c.Events, cmp.Or(start.State, r.initial), start.Created), After: 1}
+func (r *Reading) Plan(c eventlog.Case) Plan { return r.PlanWith(c, Gaps{}) }
+
+// PlanWith returns the plan of a case that has some gaps.
+func (r *Reading) PlanWith(c eventlog.Case, gaps Gaps) Plan {
+	start := r.start(c, gaps)
+	return Plan{Case: c, Start: start, Steps: r.steps(c.Events, cmp.Or(start.State, r.initial), start.Created, gaps), After: 1}
 }
 
 // Stepless returns the events that come right before the i-th step of a plan, and that rules need although they are no steps: they may
@@ -141,8 +149,12 @@ func (r *Reading) creates(e *eventlog.Event) bool {
 }
 
 // steps returns the steps of events, for an instance in a state. created is as in Start.
-func (r *Reading) steps(events []eventlog.Event, state string, created bool) []Step {
-	steps, mayMove := make([]Step, 0, len(events)), r.repeatsThatMayMove(events, state)
+func (r *Reading) steps(events []eventlog.Event, state string, created bool, gaps Gaps) []Step {
+	steps := make([]Step, 0, len(events))
+	var mayMove []bool
+	if r.mayHideSteps(events) && (gaps.Repeats || !r.fitsInOrder(state, events)) {
+		mayMove = r.repeatsThatMayMove(events)
+	}
 	for i := range events {
 		e := &events[i]
 		atStart := i == 0 && state == r.initial
@@ -166,21 +178,36 @@ func (r *Reading) steps(events []eventlog.Event, state string, created bool) []S
 	return steps
 }
 
-// repeatsThatMayMove tells for each event of a log of states alone whether it is tied with another state, and so may be a step although it
-// repeats the state. It returns nil if the order of the file fits an instance in the given state, so that no other order is needed.
-func (r *Reading) repeatsThatMayMove(events []eventlog.Event, state string) []bool {
-	if r.mode != StatesAlone || r.old || r.fitsInOrder(state, events) {
-		return nil
-	}
-	mayMove := make([]bool, 0, len(events))
-	for len(mayMove) < len(events) {
-		tied := events[len(mayMove):tieEnd(events, len(mayMove))]
-		differ := slices.ContainsFunc(tied, func(e eventlog.Event) bool { return e.State != tied[0].State })
-		for range tied {
-			mayMove = append(mayMove, differ && len(mayMove) > 0)
+// mayHideSteps reports whether a row that repeats the state may be a step in another order, as in a log of states alone with ties.
+func (r *Reading) mayHideSteps(events []eventlog.Event) bool {
+	return r.mode == StatesAlone && !r.old && hasTies(events)
+}
+
+// repeatsThatMayMove tells for each event whether another order may make it a step, if it repeats the state in that of the file.
+func (r *Reading) repeatsThatMayMove(events []eventlog.Event) []bool {
+	mayMove := make([]bool, len(events))
+	var earlier []eventlog.Event // the tie before, unless it is a single row
+	for from, to := 0, 0; from < len(events); from = to {
+		to = tieEnd(events, from)
+		tied, known := events[from:to], map[string]bool{}
+		for i, e := range tied {
+			_, isKnown := known[e.State]
+			if !isKnown {
+				known[e.State] = r.mayReturnTo(e.State, tied) || r.mayReturnTo(e.State, earlier)
+			}
+			mayMove[from+i] = known[e.State]
+		}
+		earlier = nil
+		if len(tied) > 1 {
+			earlier = tied
 		}
 	}
 	return mayMove
+}
+
+// mayReturnTo reports whether a transition leads to a state from another one that some event has.
+func (r *Reading) mayReturnTo(state string, events []eventlog.Event) bool {
+	return slices.ContainsFunc(events, func(e eventlog.Event) bool { return e.State != state && r.joined[[2]string{e.State, state}] })
 }
 
 // fitsInOrder reports whether events fit one after the other, for an instance in a state.
