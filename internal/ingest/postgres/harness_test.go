@@ -85,6 +85,7 @@ type fixture struct {
 	needs     []source.Need
 	poll      time.Duration
 	silence   time.Duration
+	quiet     time.Duration
 	comparing source.Comparing
 	expected  func(table, column string) source.Expectation
 }
@@ -193,7 +194,8 @@ func (f *fixture) start() *run {
 		Needs: f.needs, Expected: f.expected, Comparing: f.comparing, Getenv: func(string) string { return url },
 		Log: slog.New(slog.NewTextHandler(f.spex, nil))})
 	must(f.T, err)
-	src.(*reader).tuning = tuning{poll: cmp.Or(f.poll, 20*time.Millisecond), recheck: 500 * time.Millisecond, silence: cmp.Or(f.silence, time.Minute), pages: 2, warnAt: 8 << 20}
+	src.(*reader).tuning = tuning{poll: cmp.Or(f.poll, 20*time.Millisecond), recheck: 500 * time.Millisecond, silence: cmp.Or(f.silence, time.Minute), pages: 2, warnAt: 8 << 20,
+		quiet: cmp.Or(f.quiet, time.Hour)}
 	if src.(*reader).tend = 100 * time.Millisecond; f.unhurried {
 		src.(*reader).tend, src.(*reader).recheck = time.Hour, time.Hour
 	}

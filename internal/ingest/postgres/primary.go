@@ -41,17 +41,19 @@ type standing struct {
 	// started is the time at which the server has started. It tells servers apart.
 	started string
 	writes  source.TakesWrites
+	// transactions changes whenever a transaction that has written ends.
+	transactions string
 	// timeline has eight hexadecimal digits, and grows with each promotion. It is set only where hosts are compared.
 	timeline string
 }
 
 // standingOf asks with the simple protocol, which connections for replication and poolers speak too.
 func standingOf(ctx context.Context, conn *pgconn.PgConn) (standing, error) {
-	row, err := simpleRow(ctx, conn, "select extract(epoch from pg_postmaster_start_time()), "+TakesWritesSQL)
+	row, err := simpleRow(ctx, conn, "select extract(epoch from pg_postmaster_start_time()), txid_current_snapshot(), "+TakesWritesSQL)
 	if err != nil {
 		return standing{}, fmt.Errorf("ask whether the server takes writes: %w", err)
 	}
-	return standing{started: string(row[0]), writes: source.TakesWrites(row[1])}, nil
+	return standing{started: string(row[0]), transactions: string(row[1]), writes: source.TakesWrites(row[2])}, nil
 }
 
 // standingAmongHosts is standingOf with the timeline, if only that can tell a former primary from the present one.

@@ -30,6 +30,8 @@ type tuning struct {
 	save time.Duration
 	// silence is how long a connection may carry nothing while the server has no work for it.
 	silence time.Duration
+	// quiet is how long a server that may be read-only can go without a write, and still count as the primary.
+	quiet time.Duration
 	// pages is how many pages of a table one query reads.
 	pages uint32
 	// warnAt is the size of the kept WAL, in bytes, at which the warnings begin.
@@ -90,7 +92,7 @@ func newReader(c Config, name string, getenv func(string) string) (*reader, erro
 		return nil, err
 	}
 	return &reader{Config: c, url: url, tlsSettings: tlsSettingsOf(getenv(c.URLEnv)), tuning: tuning{poll: time.Second, recheck: time.Minute, tend: 5 * time.Second,
-		save: time.Second, silence: answerTime, pages: 64, warnAt: 1 << 30}}, nil
+		save: time.Second, silence: answerTime, quiet: 5 * time.Minute, pages: 64, warnAt: 1 << 30}}, nil
 }
 
 // Resync implements source.Resyncer.
@@ -148,7 +150,8 @@ func (s *reader) report(sink source.Sink, status source.Status) {
 		status.Err = errors.New(strings.ToValidUTF8(status.Err.Error(), "?"))
 	}
 	status.Gaps = int(s.gaps.Load())
-	status.Unread, _ = s.unread.Load().(string)
+	unread, _ := s.unread.Load().(string)
+	status.Unread = strings.TrimSpace(status.Unread + " " + unread)
 	if s.rivals.found.Load() && !status.Standby {
 		status.Unread = strings.TrimSpace(noteRival + " " + status.Unread)
 	}

@@ -21,6 +21,10 @@ const lastPolls = 10
 // probePatience is how long the search for another primary may hold up a poll.
 const probePatience = 2 * time.Second
 
+// noteQuiet is what a source says while demotion.isQuiet.
+const noteQuiet = "The server takes no writes, so deadlines wait. It may be idle, or a former primary: default_transaction_read_only " +
+	"is always on for Spex. Let the connection string lead to the primary, and remove that setting."
+
 var errMoved = errors.New("the connection string leads to another server than before, as after a switchover")
 
 // checkPrimary fails with source.ErrReadOnly if the server has stopped taking writes.
@@ -90,7 +94,15 @@ type demotion struct {
 	polls int
 	// probed is when new connections were last found to lead to this server.
 	probed time.Time
+	// transactions is that of the last standing, and active when the server was last seen to take writes.
+	transactions string
+	active       time.Time
+	// isQuiet is set if that was so long ago that the server may be a former primary.
+	isQuiet bool
 }
+
+// mayBeFormer reports whether the silence of the server proves nothing.
+func (d *demotion) mayBeFormer() bool { return d.polls > 0 || d.isQuiet }
 
 // look gives the status its error while the server is read-only. It fails once the slot has nothing left, or after lastPolls.
 func (d *demotion) look(ctx context.Context, s *session, status *source.Status) error {
@@ -99,7 +111,13 @@ func (d *demotion) look(ctx context.Context, s *session, status *source.Status) 
 	}
 	found, err := s.checkPrimary(ctx, s.db)
 	if !errors.Is(err, source.ErrReadOnly) {
-		d.polls = 0
+		if found.writes == source.WritesYes || found.transactions != d.transactions {
+			d.transactions, d.active = found.transactions, time.Now()
+		}
+		d.polls, d.isQuiet = 0, time.Since(d.active) > s.quiet
+		if d.isQuiet {
+			status.Unread = noteQuiet
+		}
 		if err == nil && found.writes != source.WritesYes && time.Since(d.probed) >= s.tend {
 			return d.probe(ctx, s)
 		}

@@ -147,6 +147,32 @@ func TestOnlyAServerThatWasNeverKnownToTakeWritesIsReadWhileReadOnly(t *testing.
 	}
 }
 
+func TestAQuietServerThatMayBeReadOnlyIsListed(t *testing.T) {
+	f := newFixture(t, ownServer(t, "autovacuum=off"), threeRows+readerRole+roleReadOnly)
+	f.logInAsReader()
+	f.quiet = time.Second
+	r := f.start()
+	f.settle()
+	await(t, "the note", func() bool { return r.now().Unread == noteQuiet })
+	await(t, "writes to end it", func() bool {
+		f.sql("update t set state = state where id = 1")
+		return r.now().Unread == ""
+	})
+	f.makeReadOnly()
+	await(t, "the note about a former primary", func() bool { return r.now().Unread == noteQuiet })
+}
+
+func TestAQuietServerThatTakesWritesIsNotListed(t *testing.T) {
+	f := newFixture(t, ownServer(t), threeRows)
+	f.quiet = time.Second
+	r := f.start()
+	f.settle()
+	f.sql("select pg_sleep(2)")
+	if status := r.now(); status.Unread != "" {
+		t.Errorf("the status is %+v", status)
+	}
+}
+
 func TestTheSlotOfAReadOnlyServerCanBeDropped(t *testing.T) {
 	f := newFixture(t, ownServer(t), threeRows)
 	r := f.start()

@@ -52,7 +52,7 @@ func (s *session) watch(ctx context.Context) error {
 		}
 		s.report(s.sink, status)
 		hasRows := status.LagUnit != "" && slots[0].Name == s.Slot // it has another name until the existing rows are stored
-		if hasRows && demoted.polls == 0 {
+		if hasRows && !demoted.mayBeFormer() {
 			next.chase(s.sink, slots[0], asked)
 		}
 		if time.Since(checked) >= s.recheck && !s.ReadOnly {
