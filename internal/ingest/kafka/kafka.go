@@ -52,6 +52,7 @@ type reader struct {
 	open       opener
 	// destination is nil with readOnly.
 	destination source.Destination
+	followed    *followed
 	// pace is the pause between two commits, and between two looks at the topics and the lag. The
 	// other pauses follow from it.
 	pace time.Duration
@@ -78,7 +79,8 @@ func New(c Config, o source.Options) (source.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &reader{config: c, since: since, readOnly: o.ReadOnly, log: o.Log, connection: slices.Clip(opts), open: open, destination: o.Destination, pace: defaultPace}, nil
+	return &reader{config: c, since: since, readOnly: o.ReadOnly, log: o.Log, connection: slices.Clip(opts), open: open, destination: o.Destination,
+		followed: &followed{memory: o.Memory, noted: map[string]bool{}}, pace: defaultPace}, nil
 }
 
 // Read implements source.Source. A refusal by the brokers ends it only until reading has worked

@@ -44,17 +44,18 @@ var unknown = kgo.EpochOffset{Epoch: -1, Offset: -1}
 type beginning struct {
 	// at is a time for cluster.offsets.
 	at int64
-	// behind is set if the partition is read again for records that Spex may have lost.
-	behind bool
+	// behind is set if the partition is read again for records that Spex may have lost, and uncommitted if the group has no offset there.
+	behind, uncommitted bool
 }
 
 // ownership has the partitions of one session, and commits their offsets. It is safe for
 // concurrent use.
 type ownership struct {
-	group   string
-	topics  map[string]topic
-	health  *health
-	cluster *cluster
+	group    string
+	topics   map[string]topic
+	health   *health
+	cluster  *cluster
+	followed *followed
 	// destination is nil in a session without a group. start is the time at which a partition begins that has no commit.
 	destination source.Destination
 	start       int64
@@ -76,7 +77,7 @@ type ownership struct {
 }
 
 func newOwnership(r *reader, c *cluster, topics map[string]topic, h *health) *ownership {
-	o := &ownership{group: r.config.Group, topics: topics, health: h, cluster: c, destination: r.destination, start: r.startTime(),
+	o := &ownership{group: r.config.Group, topics: topics, health: h, cluster: c, followed: r.followed, destination: r.destination, start: r.startTime(),
 		changed: make(chan struct{}, 1), partitions: map[partitionID]*partition{}, beginnings: map[partitionID]beginning{},
 		settled: make(chan struct{})}
 	close(o.settled)
@@ -171,7 +172,7 @@ func (o *ownership) resume(topic string, commits []kmsg.OffsetFetchResponseGroup
 			m = afresh
 			o.goBack(id, beginning{at: o.start, behind: true})
 		case commit.Offset < 0:
-			o.goBack(id, beginning{at: o.start})
+			o.goBack(id, beginning{at: o.start, uncommitted: true})
 		default:
 			at = kgo.EpochOffset{Epoch: commit.LeaderEpoch, Offset: commit.Offset}
 		}
@@ -207,9 +208,8 @@ func (o *ownership) adjust(ctx context.Context, offsets map[string]map[int32]kgo
 	}
 	for id, log := range spans {
 		offsets[id.topic][id.number] = kgo.NewOffset().At(log.first)
-		if beginnings[id].behind && log.start > 0 && log.first == log.start {
-			o.health.gap("Kafka has removed the oldest records of the topic "+id.topic+", and Spex may have lost some of them",
-				"topic", id.topic, "partition", id.number, "first_offset", log.first)
+		if err := o.noteRemoved(ctx, id, beginnings[id], log); err != nil {
+			return nil, err
 		}
 		if log.first == log.end {
 			p := o.partition(id)
@@ -220,6 +220,25 @@ func (o *ownership) adjust(ctx context.Context, offsets map[string]map[int32]kgo
 	}
 	o.setMembership(true, nil)
 	return offsets, nil
+}
+
+// noteRemoved counts a gap if a partition begins after records that Kafka has removed, and that Spex should have.
+func (o *ownership) noteRemoved(ctx context.Context, id partitionID, b beginning, log span) error {
+	if log.start == 0 || log.first != log.start {
+		return nil
+	}
+	attributes := []any{"topic", id.topic, "partition", id.number, "first_offset", log.first}
+	switch {
+	case b.behind:
+		o.health.gap("Kafka has removed the oldest records of the topic "+id.topic+", and Spex may have lost some of them", attributes...)
+	case b.uncommitted:
+		wasRead, err := o.followed.has(ctx, o.topics[id.topic])
+		if wasRead {
+			o.health.gap("the consumer group has no offsets any more, and Kafka has removed records of the topic "+id.topic+" that may be unread", attributes...)
+		}
+		return err
+	}
+	return nil
 }
 
 // revoked gives Spex a moment to store what was read, and commits it, so that the next owner has

@@ -30,6 +30,7 @@ func (s *session) chase(ctx context.Context, g *goal, topics map[string]topic) e
 	if err != nil {
 		return err
 	}
+	s.followed.note(ctx, topics, committed)
 	unread, spans, err := s.unread(ctx, committed)
 	if err != nil {
 		return err
