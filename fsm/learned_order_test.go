@@ -46,7 +46,7 @@ func TestAGuessedOrderProvesNothingInALearnedModel(t *testing.T) {
 }
 
 func TestEqualTimesOfAnExportProveNoOrderInALearnedModel(t *testing.T) {
-	const doubted, tie, paid = "(lacks) (excused)", " t=10s tie=2 of=2", "begin; pay t=5s tie=2 of=1; "
+	const doubted, tie, paid = "(lacks) (order)", " t=10s tie=2 of=2", "begin; pay t=5s tie=2 of=1; "
 	const later = " t=10s tie=3 of=2"
 	for _, file := range []string{"sealed", "rental_learned"} {
 		t.Run(file, func(t *testing.T) {

@@ -645,13 +645,6 @@ func (r *reference) take(key machine.Key, id *refIdent, t model.Transition, reqI
 		st.settled, st.version, st.before = sp.mode == sealed, sp.version, sp.pendingVersions
 		r.awaiting[st.ref] = st
 	}
-	// All event times are from one clock that is far ahead. It excuses no late step, also if no timer has come to that.
-	if len(in.steps) > 0 && eventTime != 0 && in.steps[len(in.steps)-1].eventTime == 0 {
-		if at, counts := r.refDeadline(in, false); counts && r.now > at {
-			in.steps[len(in.steps)-1].timedOut = true
-			r.timeouts++
-		}
-	}
 	in.steps = append(in.steps, st)
 	if v.Ref != st.ref || v.From != t.From || v.Action != t.Action || v.State != t.To || v.Verdict != st.verdict || v.Duplicate || v.Index != r.index || v.Spec != in.spec {
 		r.fail("a new step got %s, want %+v", describe(machine.Result{Value: v}), *st)

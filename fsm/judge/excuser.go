@@ -459,7 +459,9 @@ func (x FaultExcuser) hasActiveFinding(kind typesv1.ReportKind, rule string) boo
 func (x FaultExcuser) excuse(f *typesv1.Finding, d *possible.Deviation) {
 	x.keepUnchecked(f)
 	reason := x.In.Missing.Reason()
-	x.addPossibleDeviation(d, reason, reason != missingstep.EqualTimes)
+	isOfOrder := reason == missingstep.EqualTimes // that entry stands for no step
+	x.In.OrderUnknown = x.In.OrderUnknown || isOfOrder
+	x.addPossibleDeviation(d, reason, !isOfOrder)
 }
 
 // keepUnchecked stores in the history an unchecked finding for the step and the rule of f, which says that a missing step has kept Spex
