@@ -119,7 +119,7 @@ func (j *Judge) DeadlineFromIndex(version *SpecVersionState, kind DeadlineKind, 
 //
 // With a learned model it may be uncertain whether a state is terminal. An instance there is not pruned as finished, and times out only if
 // the specification lets terminal states time out. The exception is a state after a deviating transition that a person has accepted into
-// the model, however many steps later. It keeps its timeout, since that person has not said that instances end there.
+// the model. It keeps its timeout, since that person has not said that instances end there.
 func (j *Judge) DeadlineApplies(version *SpecVersionState, kind DeadlineKind, state string) bool {
 	if kind == RuleDeadline {
 		return true
@@ -129,20 +129,13 @@ func (j *Judge) DeadlineApplies(version *SpecVersionState, kind DeadlineKind, st
 			return false
 		}
 		status := j.TerminalStatusOf(version, state)
-		return version.TimeSettings.InTerminal || status == notTerminal || status == UnconfirmedEnd && j.followsAcceptedStep(version, state)
+		accepted := status == UnconfirmedEnd && j.Entry.Level >= feature.Proof && version.Accepted.Reaches(state)
+		return version.TimeSettings.InTerminal || status == notTerminal || accepted
 	}
 	if version.TimeSettings.Prunable == typesv1.PrunableStates_KIND_TERMINAL {
 		return j.TerminalStatusOf(version, state) == IsTerminal
 	}
 	return version.TimeSettings.mayPrune(state)
-}
-
-// followsAcceptedStep reports whether an accepted transition leads to a state, or the sealed model reaches it only through forbidden ones.
-func (j *Judge) followsAcceptedStep(version *SpecVersionState, state string) bool {
-	if j.Entry.Level >= feature.Proof && version.Accepted.Reaches(state) {
-		return true
-	}
-	return j.Entry.Level >= feature.UnspecifiedEnds && version.versionForState(state).standsForNothing(state)
 }
 
 // TransitionTimeout returns how long an instance in a state may wait for its next step, in nanoseconds, or 0 for no limit. The limit also

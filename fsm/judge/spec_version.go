@@ -460,12 +460,6 @@ func (sv *SpecVersionState) standsFor(state string) []string {
 	return cache.standsFor[state]
 }
 
-// standsForNothing reports whether the model is sealed, and none of its runs that the specification allows leads to a state. That is not
-// known of a model that is too large to be matched.
-func (sv *SpecVersionState) standsForNothing(state string) bool {
-	return sv.Mode == typesv1.ModelMode_MODEL_MODE_SEALED && len(sv.standsFor(state)) == 0 && len(sv.Cache.standsFor) > 0
-}
-
 // maxCachedResults bounds the memory of each map that caches answers about a specification. A map with this many is emptied before it gets
 // another.
 const maxCachedResults = 1024

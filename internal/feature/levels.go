@@ -306,8 +306,6 @@ const (
 const (
 	// LogPlaces: a change of a database may have its place in that database's log, which orders it among the changes of other topics.
 	LogPlaces = 14
-	// UnspecifiedEnds: a state of a sealed model that only forbidden steps lead to has the transition timeout.
-	UnspecifiedEnds = 14
 	// RestoredGone: an instance that may lack steps because of a restore is counted when it is pruned or deleted.
 	RestoredGone = 14
 	// SelfEndingRollout: a rollout version may have finish_after, and the catalog's leader then ends the rollout.
