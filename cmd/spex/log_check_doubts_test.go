@@ -50,6 +50,8 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 		{"until within the log", waits, "--until 2015-03-01T05:00Z", 1, []string{"until 2015-03-01 05:00", "deadlines after --until", "steps up to 2015-03-02 06:00"}},
 		{"a time in the future", "case,activity,time,fee|a,submit,2200-01-01T00:00:00Z,1", "", 1, []string{"1 step dated in the future", "!DEVIATION"}},
 		{"the future is not the end", "case,activity,time,fee|a,submit,@1,1|b,submit,2200-01-01T00:00:00Z,1", "", 1, []string{"until 2015-03-01 01:00", "!DEVIATION"}},
+		{"the future proves no order", "case,activity,time,fee|a,submit,2200-01-01T00:00:00Z,1|a,approve,@1,", "--complete", 1, []string{"possible deviation", "!DEVIATION"}},
+		{"the future proves no delay", "case,activity,time,fee|a,submit,@1,1|a,approve,2200-01-01T00:00:00Z,", "", 1, []string{"1 step dated in the future", "!DEVIATION"}},
 		{"the future hides no timeout", waits + "|c,submit,2200-01-01T00:00:00Z,1", "", 1, []string{"until 2015-03-02 06:00", "DEVIATION"}},
 		{"dates around a timeout", "case,status,time,fee|a,draft,2015-03-01,|a,review,2015-03-01,1|a,approved,2015-03-02,", "", 1, []string{"possible deviation", "!DEVIATION"}},
 		{"dates around an adoption", "case,status,time|a,review,2015-03-01|a,approved,2015-03-02", "--adopt", 1, []string{"possible deviation", "!DEVIATION"}},

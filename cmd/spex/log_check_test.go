@@ -58,8 +58,8 @@ var exports = []struct{ name, spec, log, flags, want string }{
 	{name: "action with two targets", spec: "forked", log: "case,activity,time|1,submit,@1|1,approve,@2", want: "--state"},
 	{name: "discovered", spec: "discovered", log: "case,activity,time|1,review,@1|1,approved,@2|1,approved,@3|2,approved,@4|2,review,@5", want: "2:6"},
 	{name: "learned, own names", spec: "learned", log: "case,activity,stage,time|1,submit,s1,@1|1,approve,s2,@2|2,submit,s1,@3|2,fund,s3,@4", flags: "--state stage", want: "2:5"},
-	{name: "learned, activities", spec: "learned", log: "case,activity,time|1,submit,@1|1,approve,@2|2,approve,@3", want: "2:4"},
-	{name: "parts", spec: "parts", log: "case,activity,time|1,sign,@1|1,fund,@2|1,close,@3|2,fund,@4|2,close,@5", want: "2:6"},
+	{name: "learned, activities", spec: "learned", log: "case,activity,time|1,submit,@1|1,approve,@2|2,approve,@3", flags: "--complete", want: "2:4"},
+	{name: "parts", spec: "parts", log: "case,activity,time|1,sign,@1|1,fund,@2|1,close,@3|2,fund,@4|2,close,@5", flags: "--complete", want: "2:6"},
 	{name: "JSON Lines", log: `{"case":"1","activity":"submit","state":"review","time":"@1"}|{"case":"1","activity":"repay","state":"closed","time":"@2"}`, want: "1:2"},
 
 	// Histories of a status, without actions.
@@ -85,7 +85,7 @@ var exports = []struct{ name, spec, log, flags, want string }{
 	{name: "two writers from one status", log: "loan_id,event,old_status,new_status,at|1,approve,review,approved,@1|1,decline,review,declined,@2", want: "1:3"},
 
 	// Cases that began before a log without old states.
-	{name: "not adopted", log: "case,activity,time|1,fund,@1|1,repay,@2", want: "1:2"},
+	{name: "not adopted", log: "case,activity,time|1,fund,@1|1,repay,@2", flags: "--complete", want: "1:2"},
 	{name: "adopted by actions", log: "case,activity,time|1,fund,@1|1,repay,@2|2,fund,@3|2,approve,@4|3,submit,@5", flags: "--adopt", want: "2:5"},
 	{name: "adopted by states", log: "loan_id,status,at|1,funded,@1|1,closed,@2|2,approved,@3|2,closed,@4", flags: "--adopt", want: "2:5"},
 	{name: "adopted in parts", spec: "parts", log: "case,activity,time|1,close,@1", flags: "--adopt", want: ""},

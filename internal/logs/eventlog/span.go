@@ -17,10 +17,13 @@ func (s *span) see(t time.Time) {
 	if s.earliest.IsZero() || t.Before(s.earliest) {
 		s.earliest = t
 	}
-	if t.After(s.latest) && time.Until(t) <= time.Duration(rules.Skew) {
+	if t.After(s.latest) && !IsAhead(t) {
 		s.latest = t
 	}
 }
+
+// IsAhead reports whether a time lies so far in the future that it cannot be true.
+func IsAhead(t time.Time) bool { return time.Until(t) > time.Duration(rules.Skew) }
 
 // Earliest returns the earliest time of the events that were read so far, selected or not; zero if there is none.
 func (l *Log) Earliest() time.Time { return l.span.earliest }

@@ -26,8 +26,9 @@ func hasTies(events []eventlog.Event) bool {
 }
 
 // tieCloseTimes ties the rows of a case whose times differ, and still prove no order: two threads may have raced, or the earlier time
-// stands for a whole day, minute or second.
+// stands for a whole day, minute or second. A row in the future may have happened before any other, and so ties them all.
 func (r *Reading) tieCloseTimes(events []eventlog.Event) {
+	endsAhead := len(events) > 0 && eventlog.IsAhead(events[len(events)-1].Time)
 	isClose := timeline.Close
 	if r.def.GetExactTimes() {
 		isClose = timeline.Tied
@@ -43,8 +44,24 @@ func (r *Reading) tieCloseTimes(events []eventlog.Event) {
 			span = max(span, time.Second)
 		}
 		reach = max(reach, nanos(before.Time.Add(span)))
-		e.Tied = nanos(e.Time) < reach || isClose(nanos(before.Time), nanos(e.Time))
+		e.Tied = endsAhead || nanos(e.Time) < reach || isClose(nanos(before.Time), nanos(e.Time))
 	}
+}
+
+// withoutFarTimes returns the events, or a copy in which each that is dated over a day ahead has the time of the one before, and so misses
+// no deadline. A nearer time stays: a wrong time zone shifts all rows alike, and the next export must find the same times stored.
+func withoutFarTimes(events []eventlog.Event) []eventlog.Event {
+	isFar := func(e eventlog.Event) bool { return eventlog.IsAhead(e.Time.Add(-24 * time.Hour)) }
+	if len(events) < 2 || !isFar(events[len(events)-1]) {
+		return events
+	}
+	events = slices.Clone(events)
+	for i := 1; i < len(events); i++ {
+		if isFar(events[i]) {
+			events[i].Time = events[i-1].Time
+		}
+	}
+	return events
 }
 
 // sortTies sorts the rows of a case that have no proved order by their old states, or else finds the one that begins it.

@@ -110,6 +110,7 @@ func (r *Reading) Plan(c eventlog.Case) Plan { return r.PlanWith(c, Gaps{}) }
 
 // PlanWith returns the plan of a case that has some gaps.
 func (r *Reading) PlanWith(c eventlog.Case, gaps Gaps) Plan {
+	c.Events = withoutFarTimes(c.Events)
 	start := r.start(c, gaps)
 	return Plan{Case: c, Start: start, Steps: r.steps(c.Events, cmp.Or(start.State, r.initial), start.Created, gaps), After: 1}
 }
