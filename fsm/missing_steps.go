@@ -466,7 +466,7 @@ func (m missingStepRecorder) mayHaveLostBeginning(rec *judge.InstanceRecord, st 
 
 // lostBeforeBeginning returns the entry for the steps that a restore or a recovery may have lost together with an earlier beginning of the
 // live instance of rec, or nil. A program may begin a voucher before each step, and nothing tells its second beginning from a first one.
-// So this holds for a specification whose requests have been seen to repeat themselves. A source is read again, or reports a gap.
+// But such a beginning comes right before its step. A source is read again, or reports a gap.
 func (m missingStepRecorder) lostBeforeBeginning(rec *judge.InstanceRecord, arrival judge.Arrival) *statev1.MissingStep {
 	in, restore := rec.Live, &m.shard.restore
 	beganSince := in.CreatedAt >= restore.Ended && restore.mayLackInstance(rec.Key, in.CreatedAt)
@@ -477,14 +477,11 @@ func (m missingStepRecorder) lostBeforeBeginning(rec *judge.InstanceRecord, arri
 	if onlyOfSources || in.Rules.GetEventClock() || in.Adopted {
 		return nil
 	}
-	changedNothing := func(e *ledger.Entry) bool {
-		outcome, isOutcome := e.Outcome()
-		return isOutcome && outcome == ledger.Unchanged
-	}
-	if !slices.ContainsFunc(m.judge.Ledger.Of(rec.Key.Namespace, in.Spec.Name), changedNothing) {
+	h, version := &in.History, m.judge.Spec(in.Spec)
+	if h.Has(1) && h.Has(2) && h.At(2).Happened()-h.At(1).Happened() > version.TimeSettings.Tolerance {
 		return nil
 	}
-	return &statev1.MissingStep{Reason: missingstep.Restore, Until: restore.Ended, Seq: 1, MayLower: m.judge.Spec(in.Spec).HasNegativeAmounts(in)}
+	return &statev1.MissingStep{Reason: missingstep.Restore, Until: restore.Ended, Seq: 1, MayLower: version.HasNegativeAmounts(in)}
 }
 
 // recordRestored gives an instance a missing step that stands for any steps that a restore or a recovery may have lost, and reports whether

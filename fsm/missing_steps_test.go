@@ -134,20 +134,19 @@ func TestARestoreMayLoseALateStep(t *testing.T) {
 }
 
 func TestAnInstanceMayBeginASecondTimeAfterARestore(t *testing.T) {
-	const excused, once = "(lacks) (excused)", "- mode=begins spec=rental t=10m10s; "
-	const again = once + once // the ledger shows that this program repeats its beginnings
+	const excused, again = "(lacks) (excused)", "- mode=begins spec=rental t=10m10s; "
 	week := strings.Repeat("wait; ", 8*7)
 	playRentals(t, feature.SecondBeginnings, []rentalCase{
 		{"a step that needs lost ones", "rental", "restore; " + again + "return t=10m11s", excused, "return"},
 		{"a rule", "rental", "restore; " + again + "credit n=5 t=10m11s", excused, "covered"},
-		{"a program that begins once", "rental", "restore; " + once + "close t=10m11s", "close", "close"},
+		{"a beginning well before its step", "rental", "restore; " + again + "close t=10m15s", "close", "close"},
 		{"after a recovery", "rental", "recover; " + again + "close t=10m11s", excused, "close"},
 		{"a learned model", "sealed", "restore; " + again + "close t=10m11s", excused, "close"},
 		{"a correct instance", "rental", "restore; " + again + "pay t=10m11s; close t=10m12s", "", "-"},
 		{"a fault that no lost step explains", "rental", "restore; " + again + "pay t=10m11s; pay t=10m12s", "pay (lacks)", "pay"},
 		{"a planned move", "rental", "move; " + again + "close t=10m11s", "close", ""},
 		{"a source is read again", "rental", "restore; close t=10m10s at=log/1 mode=begins log=whole spec=rental", "close", ""},
-		{"a week later", "rental", "restore; " + week + again + "close", "close timeout", ""},
+		{"a week later", "rental", "restore; " + week + again + "close t=10m11s", "close", ""},
 	})
 }
 

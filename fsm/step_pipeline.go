@@ -99,7 +99,7 @@ func (p *stepPipeline) take(req *judge.StepRequest) machine.Result {
 	at := p.findInsertionPoint(req)
 
 	// 4. Judge the step there: at the end of the history (this file), or at an earlier rank, by a replay (step_pipeline_late.go).
-	possibleBefore := p.in.Possible
+	possibleBefore, inferred := p.in.Possible, p.inferredStepsBehind(at)
 	judged := p.judgeAt(at, *req)
 
 	// 5. If the step cannot go to its insertion point, as when no replay reaches that far back, try the next best one
@@ -112,6 +112,7 @@ func (p *stepPipeline) take(req *judge.StepRequest) machine.Result {
 	// 6. Revise the verdicts of the other steps: commit the replay of a late step, or look for an order with fewer faults (this file). Then
 	// end the excused deadlines that the step has met, and excuse the faults that the causes of held steps would explain.
 	withdrawn := p.reviseOthers(&judged)
+	p.doubtSetAside(inferred)
 	if at.sameEvent.MayBeSecond {
 		p.shard.missingSteps().recordStep(p.cmd, missingstep.Merged, req.Arrived)
 	}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -62,6 +63,31 @@ func (s *Shard) doubtRepeat(rec *judge.InstanceRecord, version *judge.SpecVersio
 	if len(ruled) > 0 {
 		s.outcomes.current.dropped = ledger.SameState
 		s.outcomes.current.detail = fmt.Sprintf("The last one repeated %q, and may have been %s.", c.GetToState(), wording.List(ruled, "or"))
+	}
+}
+
+// inferredStepsBehind returns the sequence numbers of the recent steps that have named only a state, if a new step goes before others.
+func (p *stepPipeline) inferredStepsBehind(at insertionPoint) []uint64 {
+	if at.kind == atEnd || p.entry.Level < feature.ListedDrops {
+		return nil
+	}
+	h := &p.in.History
+	return slices.DeleteFunc(h.UpTo(p.in.Latest(), judge.MaxReplayed), func(seq uint64) bool {
+		st := h.At(seq)
+		serviceNamesActions := st.HasFlag(judge.FromSource) && p.rec.SharedWithService()
+		return st.Kind != judge.StepInferred || serviceNamesActions
+	})
+}
+
+// doubtSetAside calls doubtRepeat for those of some inferred steps that a late step has turned into repeats of a state.
+func (p *stepPipeline) doubtSetAside(inferred []uint64) {
+	for _, seq := range inferred {
+		h := &p.in.History
+		if h.Has(seq) && h.At(seq).Kind == judge.StepSetAside {
+			st := h.At(seq)
+			repeat := &statev1.Step{Key: p.rec.Key.Proto(), ToState: st.T.To, EventTime: st.Happened(), Data: string(st.Data)}
+			p.shard.doubtRepeat(p.rec, p.version, repeat, st.Time)
+		}
 	}
 }
 

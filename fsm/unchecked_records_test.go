@@ -88,6 +88,8 @@ func TestAProgramThatRepeatsAStateWithDataMayHaveTakenAStep(t *testing.T) {
 	for script, want := range map[string]string{
 		"begin; ->paid t=10s; ->paid n=5 t=20s": "same_state",
 		"begin; ->paid t=10s; ->paid t=20s":     "",
+		"begin; ->paid n=5 t=20s; pay t=10s":    "same_state",
+		"begin; ->paid t=20s; pay t=10s":        "",
 	} {
 		r := newRental(t, "rental", feature.ListedDrops)
 		r.play(script)
