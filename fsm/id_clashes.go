@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/fsm/internal/requests"
 	"github.com/spexio/spex/fsm/judge"
 	"github.com/spexio/spex/fsm/machine"
 	"github.com/spexio/spex/internal/feature"
@@ -20,6 +21,21 @@ import (
 // the order keeps the refused beginning among its missing steps, with the specification of the invoice, its rival. From then on, a step
 // that may be the invoice's is not judged. It may also be the order's, so it is a missing step there. Such a step may have
 // overtaken the beginning, and is then stored in the order, where it proves nothing.
+
+// isRequestOfRival reports whether a request that names the specification name is about another instance than the live one of rec. It is
+// then no retry, although two services may well derive one request id from the identifier. The request may still be the retry of one for
+// a deleted instance. rec may be nil.
+func (s *Shard) isRequestOfRival(rec *judge.InstanceRecord, name, id string, body requests.Body) bool {
+	in := rec.Instance()
+	if in == nil || s.machine.Level < feature.IDClashes || cmp.Or(name, in.Spec.Name) == in.Spec.Name {
+		return false
+	}
+	first, found := rec.Window.Find(id)
+	if !found {
+		return !s.mayHaveForgottenID(rec.Key, rec, id)
+	}
+	return first.Incarnation == in.Incarnation || !body.Is(first.Hash)
+}
 
 // recordClash notes in the live instance of rec that an instance of the version rival could not begin under its identifier. writable has
 // the only specifications that the sender may write, and refused is the catalog's reason for allowing no instance of the rival, if any.

@@ -187,9 +187,12 @@ func (s *Shard) applyNewObservation(key machine.Key, rec *judge.InstanceRecord, 
 }
 
 // answerRepeatedObservation answers an observation whose request id the identifier knows: with the first response, or with a refusal if the
-// request differs. repeated is false for an unknown id, and for a row of an outbox that takes a step again after a failover of the database
-// has lost the step's first commit. rec may be nil.
+// request differs. repeated is false for an unknown id, for a request about an instance of another specification, and for a row of an
+// outbox that takes a step again after a failover of the database has lost the step's first commit. rec may be nil.
 func (s *Shard) answerRepeatedObservation(key machine.Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res machine.Result, repeated bool) {
+	if s.isRequestOfRival(rec, c.GetObservation().GetSpec(), c.GetRequestId(), body) {
+		return machine.Result{}, false
+	}
 	if res, repeated = s.respondToHeldRetry(key, rec, c, body); repeated || rec == nil || c.GetRequestId() == "" {
 		return res, repeated
 	}

@@ -145,6 +145,9 @@ func (s *Shard) applyInit(c *statev1.InitInstance) machine.Result {
 	key := machine.KeyOf(c.GetKey())
 	body := s.initBody(c)
 	rec := s.loadRecord(key)
+	if s.isRequestOfRival(rec, c.GetSpec(), c.GetRequestId(), body) {
+		return s.refuseInUse(rec, c)
+	}
 	if _, waits := s.heldStepsOf(key).find(c.GetRequestId()); waits {
 		return refuseReusedID(c.GetRequestId())
 	}
@@ -167,13 +170,7 @@ func (s *Shard) applyInit(c *statev1.InitInstance) machine.Result {
 				res.Value.(*StepResult).setReleased(s.releaseHeld(key, c.GetRequestId()))
 				return res
 			}
-			rival := machine.SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}
-			if err := s.missingSteps().recordClash(rec, rival, c.GetSpecs(), c.GetRefused(), c.GetEventTime()); err != nil {
-				return machine.Result{Err: err}
-			}
-			return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
-				"the identifier %q is in use by an instance of %s at seq %d: choose another, or delete that instance first",
-				key.ID, rec.Live.Spec.Name, rec.Live.Seq)
+			return s.refuseInUse(rec, c)
 		}
 	}
 	if s.mayHaveForgottenID(key, rec, c.GetRequestId()) {
@@ -201,6 +198,17 @@ func (s *Shard) applyInit(c *statev1.InitInstance) machine.Result {
 		res.Value.(*StepResult).setReleased(s.releaseHeld(key, c.GetRequestId()))
 	}
 	return res
+}
+
+// refuseInUse refuses to begin an instance under the identifier of the live instance of rec, and records a clash of two specifications.
+func (s *Shard) refuseInUse(rec *judge.InstanceRecord, c *statev1.InitInstance) machine.Result {
+	rival := machine.SpecKey{Namespace: rec.Key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}
+	if err := s.missingSteps().recordClash(rec, rival, c.GetSpecs(), c.GetRefused(), c.GetEventTime()); err != nil {
+		return machine.Result{Err: err}
+	}
+	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
+		"the identifier %q is in use by an instance of %s at seq %d: choose another, or delete that instance first",
+		rec.Key.ID, rec.Live.Spec.Name, rec.Live.Seq)
 }
 
 // applyLateInit applies a program's request to begin an instance that arrives after a source's record has begun or adopted that instance.

@@ -187,6 +187,48 @@ func TestStepsThatMayBeOfARefusedInstance(t *testing.T) {
 	}
 }
 
+func TestABeginningClashesWhateverItsRequestID(t *testing.T) {
+	rival := machine.SpecKey{Namespace: "default", Name: "errand", Version: 1}
+	for way, begin := range map[string]func(spec string) *statev1.Command{
+		"a request": func(spec string) *statev1.Command {
+			return initCommand(rentalKey, &statev1.InitInstance{Spec: spec, SpecVersion: 1, RequestId: "begin"})
+		},
+		"an observation": func(spec string) *statev1.Command {
+			o := &statev1.Observation{Mode: statev1.Observation_MODE_BEGINS, Spec: spec, SpecVersion: 1}
+			return &statev1.Command{Kind: &statev1.Command_Step{Step: &statev1.Step{Key: rentalKey.Proto(), RequestId: "begin", Observation: o}}}
+		},
+	} {
+		for _, tt := range []struct {
+			name, second string
+			deleted      bool
+			level        uint32
+			want         string
+		}{
+			{"a clash", rival.Name, false, feature.IDClashes, "(lacks)"},
+			{"the level before", rival.Name, false, feature.IDClashes - 1, "pay"},
+			{"a retry", "rental", false, feature.IDClashes, "pay"},
+			{"a retry for a deleted instance", rival.Name, true, feature.IDClashes, "pay"},
+		} {
+			t.Run(way+"/"+tt.name, func(t *testing.T) {
+				r := newRental(t, "rental", tt.level)
+				r.apply(installFileAs(t, "errand", rival))
+				if tt.deleted {
+					r.apply(begin(rival.Name))
+					r.apply(&statev1.Command{Kind: &statev1.Command_DeleteInstance{DeleteInstance: &statev1.DeleteInstance{Key: rentalKey.Proto()}}})
+					r.play("begin")
+				} else {
+					r.apply(begin("rental"))
+				}
+				r.apply(begin(tt.second))
+				r.play("pay; pay")
+				if got := r.outcome(); got != tt.want {
+					t.Errorf("got %q, want %q", got, tt.want)
+				}
+			})
+		}
+	}
+}
+
 // The rival is the errand, whose beginning is dated at 10s.
 func TestAStepMayOvertakeARefusedBeginning(t *testing.T) {
 	const excused = "(lacks) (excused)"
