@@ -76,8 +76,8 @@ type Error struct {
 	Hides int
 	// Appended is set if another record seems to be appended to a line that was cut off, as after a crash.
 	Appended bool
-	// MayHold is how many records fit into a run of zero bytes, which a crash leaves in place of those that had not reached the disk. It is 0
-	// for other errors. The next record may be in the same line.
+	// MayHold is how many records may be lost in zero bytes, which a crash leaves in place of those that had not reached the disk: those
+	// that fit, and those that the zeros cut. It is 0 for other errors. The next record may be in the same line.
 	MayHold int
 	// Sum is a checksum of the record, as far as it was read. It is 0 if the error is not about one text.
 	Sum uint64
@@ -201,16 +201,20 @@ func hasAppendedRecord(line string) bool {
 // explain returns the error about the present record, with what the rest of its line shows.
 func (r *Reader) explain(rec Record, err error) *Error {
 	bad := &Error{Line: rec.Line, Err: err, Sum: xxhash.Sum64(r.record)}
+	text := string(r.record)
+	if strings.Contains(text, "\x00\x00") { // text in UTF-16 has single ones
+		const cut = 2 // the zeros may begin in one record, and end in another
+		bad.Err, bad.MayHold = errZeros, min(cut+strings.Count(text, strings.Repeat("\x00", minRecordBytes)), maxInZeros)
+	}
 	if r.next != line && r.next != restOfLine {
 		return bad
 	}
-	text := string(r.record)
 	bad.Appended = hasAppendedRecord(text)
 	bad.Hides = strings.Count(text, `}{"`) + strings.Count(text, `} {"`)
 	if bad.Hides > 0 {
-		bad.Err = fmt.Errorf("%w; the objects that follow in its line cannot be read either: at least %d", err, bad.Hides)
+		bad.Err = fmt.Errorf("%w; the objects that follow in its line cannot be read either: at least %d", bad.Err, bad.Hides)
 	} else if !rec.Prefixed && HasUnknownPrefix(text) {
-		bad.Err = fmt.Errorf("%w; %s", err, HintPrefix)
+		bad.Err = fmt.Errorf("%w; %s", bad.Err, HintPrefix)
 	}
 	return bad
 }

@@ -68,6 +68,30 @@ func TestReader(t *testing.T) {
 	}
 }
 
+func TestZerosCountAsTheRecordsThatFit(t *testing.T) {
+	zeros := strings.Repeat("\x00", 3*minRecordBytes)
+	for in, want := range map[string]int{
+		zeros + "{}":                        3,
+		`{"a":` + zeros + "1}":              5,
+		`{"a":"` + zeros + `"}`:             5,
+		`{"a":1}` + zeros:                   5,
+		`{"a":1}{"a":` + zeros + "1}":       5,
+		`{"a":` + "\x00\x00\x00" + `"a":1}`: 2,
+		`{"a":` + strings.Repeat(zeros, DefaultMaxBytes/minRecordBytes): maxInZeros,
+		`{"a":`: 0,
+	} {
+		r, got := NewReader(strings.NewReader("{}\n"+in+"\n{}"), Options{}), 0
+		for _, err := r.Next(); err != io.EOF; _, err = r.Next() {
+			if bad, ok := errors.AsType[*Error](err); ok {
+				got += bad.MayHold
+			}
+		}
+		if got != want {
+			t.Errorf("%.80q may hold %d records, want %d", in, got, want)
+		}
+	}
+}
+
 func TestValue(t *testing.T) {
 	v := Value(`{"id": 9007199254740993 , "a.b":"\u00e4\n", "a":{"b":null,"*":[1, {}],"c":{"d":true}}}`)
 	var leaves []string
