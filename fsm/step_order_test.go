@@ -158,6 +158,7 @@ func TestALineOfALogFindsItsOwnStep(t *testing.T) {
 
 func TestARecordWithoutATimeHasNoOrderWithAService(t *testing.T) {
 	const paid, closed = "begin; pay t=2s", "begin; pay t=2s; close t=20s"
+	const logged = "begin; pay at=a/1 log=plain; close at=a/2 log=plain"
 	playRentals(t, feature.UntimedRecords, []rentalCase{
 		{"it fits earlier", "rental", closed + "; lend at=a/1 log=plain; return at=a/2 log=plain", "(lacks)", "lend"},
 		{"the service has sent no times", "rental", "begin; pay; close; lend at=a/1 log=plain", "(lacks)", "lend"},
@@ -169,6 +170,10 @@ func TestARecordWithoutATimeHasNoOrderWithAService(t *testing.T) {
 		{"it fits at the end", "rental", paid + "; lend at=a/1 log=plain; return at=a/2 log=plain; close", "", "-"},
 		{"it fits nowhere", "rental", closed + "; return at=a/1 log=plain", "return", "return"},
 		{"a service has only begun the instance", "rental", "begin; pay at=a/1 log=plain; close at=a/2 log=plain; lend at=a/3 log=plain", "lend", "lend"},
+		{"the service reports later", "rental", logged + "; pay t=2s; lend t=3s", "(lacks)", "pay"},
+		{"a later step may count twice", "rental", "begin; charge n=2 at=a/1 log=plain; credit n=2 at=a/2 log=plain; credit n=2 t=3s", "(lacks)", "covered"},
+		{"a later step fits nowhere", "rental", logged + "; return t=3s", "return", "return"},
+		{"a step after the arrival of the record", "rental", logged + "; minutes_later; lend", "lend", "lend"},
 	})
 }
 

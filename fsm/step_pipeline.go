@@ -86,7 +86,7 @@ func (p *stepPipeline) take(req *judge.StepRequest) machine.Result {
 
 	// 3. Find where in the history the step belongs (step_pipeline_insertion.go). A later record that has only repeated a state may be a
 	// step after this one, so it is added first (step_pipeline_late.go).
-	if p.judge.MayPrecedeService(p.rec, p.version, p.cmd, req) {
+	if p.judge.MayPrecedeOtherReporter(p.rec, p.version, p.cmd, req) {
 		return p.finish(p.dropUndated(req), req)
 	}
 	if p.heedsRepeats(req) {

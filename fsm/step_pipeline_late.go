@@ -281,7 +281,7 @@ func (p *stepPipeline) dropLate(req *judge.StepRequest) stepInsertionResult {
 	return noStep(judge.EffectOutOfOrder)
 }
 
-// dropUndated is dropLate for a record without a time, which may have happened at any time until it arrived.
+// dropUndated is dropLate for a step that may belong before any stored one, because it or they are records without a time.
 func (p *stepPipeline) dropUndated(req *judge.StepRequest) stepInsertionResult {
 	p.shard.missingSteps().recordNotice(missingStepNotice{step: p.cmd, reason: missingstep.TooLate, arrived: req.Arrived, timeUnknown: true})
 	p.shard.countUninserted(p.rec, p.cmd)

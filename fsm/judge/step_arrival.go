@@ -1,6 +1,9 @@
 package judge
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
@@ -89,13 +92,20 @@ func (j *Judge) isUndatedRecord(req *StepRequest) bool {
 	return undated && j.Entry.Level >= feature.UntimedRecords
 }
 
-// MayPrecedeService reports whether c, a source's record without a time, may belong before a step of a service, and that matters: the record
-// has a fault at the end of the history, or that step has one, or rules would count both although they may be one event. The record may have
-// waited in its source while the service went on.
-func (j *Judge) MayPrecedeService(rec *InstanceRecord, version *SpecVersionState, c *statev1.Step, req *StepRequest) bool {
+// MayPrecedeOtherReporter reports whether c may belong before a stored step because one of the two is a source's record without a time, and
+// the other a step of a service, and whether that matters: c has a fault at the end of the history, or the stored step has one, or rules
+// would count both although they may be one event.
+func (j *Judge) MayPrecedeOtherReporter(rec *InstanceRecord, version *SpecVersionState, c *statev1.Step, req *StepRequest) bool {
 	in, h := rec.Live, &rec.Live.History
-	isUndated := j.isUndatedRecord(req) && req.Database == 0 && MayMove(c)
-	if !isUndated || !rec.SharedWithService() || !j.ReordersSteps(version, in) {
+	isRecord := j.isUndatedRecord(req) && req.Database == 0 && rec.SharedWithService()
+	isCall := !req.Sourced && rec.Positions != nil && j.Entry.Level >= feature.UntimedRecords
+	if !(isRecord || isCall) || !MayMove(c) || !j.ReordersSteps(version, in) {
+		return false
+	}
+	unordered := slices.DeleteFunc(h.UpTo(in.Latest(), MaxReplayed), func(seq uint64) bool {
+		return !h.At(seq).lacksOrderWith(req, version.TimeSettings.Tolerance)
+	})
+	if isCall && len(unordered) == 0 {
 		return false
 	}
 	atEnd, err := j.PlanSteps(nil, rec.Key, version, in.State, c)
@@ -104,19 +114,31 @@ func (j *Judge) MayPrecedeService(rec *InstanceRecord, version *SpecVersionState
 	}
 	fits := len(atEnd) == 1 && j.FitsAtEnd(version, in, atEnd[0], req, false)
 	hasFault := !fits || in.HasFindings()
-	if hasFault && in.Missing.Has(missingstep.TooLate) { // an earlier record may have led to any state
+	if hasFault && in.Missing.Has(missingstep.TooLate) { // an earlier step that was left out may have led to any state
 		return true
 	}
-	for _, seq := range h.UpTo(in.Latest(), MaxReplayed) {
+	for _, seq := range unordered {
 		st := h.At(seq)
-		ofService := st.Happened() != 0 && !st.HasFlag(FromSource) && st.T.From != ""
 		countsTwice := st.T.Action == c.GetAction() && version.RuleSet.Counts(st.T.Action)
 		matters := !fits || version.AtFault(st) || countsTwice
-		if ofService && matters && j.allowsIn(rec.Key, version, st.T.From, c) {
+		if matters && j.allowsIn(rec.Key, version, st.T.From, c) {
 			return true
 		}
 	}
 	return !fits && (in.Seq > MaxReplayed || !h.Has(1))
+}
+
+// lacksOrderWith reports whether nothing orders the stored step and req, which is a record without a time or a step of a service. Such a
+// record may have waited in its source for any time, so it is only known to precede what happened after it had arrived.
+func (st *Step) lacksOrderWith(req *StepRequest, tolerance int64) bool {
+	switch {
+	case st.T.From == "":
+		return false
+	case req.Sourced:
+		return st.Happened() != 0 && !st.HasFlag(FromSource)
+	}
+	isUndated := st.Happened() == 0 && !st.Kind.afterGap()
+	return isUndated && min(cmp.Or(req.EventTime, req.Arrived), req.Arrived)-tolerance <= st.arrived()
 }
 
 // excusesDeadlineOfUndated excuses f, a finding about a record without a time, if it is a missed deadline or a timeout that the timers have
