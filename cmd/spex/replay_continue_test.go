@@ -62,6 +62,12 @@ func TestReplayContinuesCases(t *testing.T) {
 		{name: "equal times in another order", first: actions + "c,submit,@1|c,approve,@2|c,fund,@2", second: actions + "c,fund,@2|c,approve,@2|c,repay,@3", want: funded + " repay>closed"},
 		{name: "states of equal times in another order", first: states + "c,draft,@1|c,review,@1|c,approved,@1", second: states + "c,approved,@1|c,draft,@1|c,review,@1|c,funded,@3", want: funded},
 		{name: "another event among equal times", first: actions + "c,submit,@1|c,approve,@2|c,fund,@2", second: actions + "c,fund,@2|c,decline,@2|c,approve,@2", want: funded, refusal: "does not go on"},
+		{name: "a new row that belongs before one of its time", first: actions + "c,submit,@1|c,approve,@2|c,fund,@3|c,repay,@4",
+			second: actions + "c,repay,@4|c,remind,@4", want: funded + " repay>closed", refusal: `line 3 fits only before the stored step "repay"`},
+		{name: "such a row alone", first: actions + "c,submit,@1|c,approve,@2|c,fund,@3|c,repay,@4",
+			second: actions + "c,remind,@4", want: funded + " repay>closed", refusal: "fits only before"},
+		{name: "a new row of equal time that fits nowhere", first: actions + "c,submit,@1|c,approve,@2", second: actions + "c,submit,@2",
+			want: "initialisation>draft submit>review approve>approved submit>approved!"},
 		{name: "no times", first: "case,activity|c,submit|c,approve|c,fund", second: "case,activity|c,repay", want: funded, refusal: "without times"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -123,6 +129,15 @@ func TestReplayContinuesCases(t *testing.T) {
 		sh.stdin = logText(actions + "quick,approve,@21|quick,fund,@30")
 		s.says(replay+" --where case=quick", 0, "timeouts 0")
 		s.says(replay, 1, "timeouts 1", `"t/idle" stayed`)
+	})
+	t.Run("an older export with deadlines", func(t *testing.T) {
+		s, replay := session{t, sh}, "replay - --spec timed --concurrency 1 --continue --namespace older"
+		s.write("timed.yaml", "name: timed\n"+loanSpecs[""]+"timeouts: {review: 20h}\n")
+		s.says("spec apply timed.yaml --namespace older", 0)
+		for _, log := range []string{"a,submit,@1", "a,approve,@2", "a,submit,@1"} {
+			sh.stdin = logText(actions + log)
+			s.says(replay, 0)
+		}
 	})
 	t.Run("a history that is cut", func(t *testing.T) {
 		s, replay := session{t, sh}, "replay - --spec short --concurrency 1 --continue"

@@ -140,6 +140,29 @@ func (r *Reading) StoredWithOtherTimes(p *Plan, h History) *eventlog.Rival {
 	return nil
 }
 
+// FitsOnlyBeforeLast returns a new event of a plan from Continue that has the time of the last stored step, and that the specification
+// allows before that step but not after it, or nil. The cluster would judge the event after the step, since it reorders a tie only if the
+// step was stored as a part of it.
+func (r *Reading) FitsOnlyBeforeLast(p *Plan, h History) *eventlog.Event {
+	last := h.Last()
+	before, at := h.At(last.GetSeq()-1), timeOf(last)
+	if before == nil || at.IsZero() || r.log.Columns().Sequence != "" {
+		return nil
+	}
+	if before.GetSeq() > p.After && timeOf(before).Equal(at) {
+		return nil
+	}
+	stored := eventlog.Event{Activity: last.GetAction(), State: last.GetState()}
+	for i := range p.Steps {
+		e := p.Events[p.Steps[i].Event]
+		isNewTie := p.Seq(i) > last.GetSeq() && e.Time.Equal(at)
+		if isNewTie && r.fitsInOrder(before.GetState(), []eventlog.Event{e, stored}) && !r.fitsInOrder(last.GetState(), []eventlog.Event{e}) {
+			return &e
+		}
+	}
+	return nil
+}
+
 // fits reports whether the steps of a plan are the stored ones, as far as there are any, and whether the others are new.
 func (p *Plan) fits(h History, fields []*typesv1.DataField) bool {
 	// Two exports may have equal times in different orders. So the steps before the plan must not come again in it.

@@ -184,7 +184,7 @@ func (c *caseRun) playSteps(ctx context.Context) error {
 	}
 	after := c.rows.At(len(c.Steps))
 	if c.recorded == len(c.Steps) {
-		return c.replayer.expire(ctx, c.ID, c.state, c.Seq(c.recorded), after)
+		return c.expire(ctx, after)
 	}
 	for c.recorded < len(c.Steps) {
 		if err := c.playChunk(ctx); err != nil {
@@ -200,7 +200,7 @@ func (c *caseRun) playSteps(ctx context.Context) error {
 	if err := c.recount(ctx); err != nil || after == nil {
 		return err
 	}
-	if err := c.replayer.expire(ctx, c.ID, c.state, c.Seq(c.recorded), after); err != nil {
+	if err := c.expire(ctx, after); err != nil {
 		return err
 	}
 	return c.recount(ctx)
@@ -226,15 +226,29 @@ func (c *caseRun) recount(ctx context.Context) error {
 	return nil
 }
 
-// playStepless sends the events before the next step that are no steps, unless an earlier replay has gone further. They have no request
-// ids, so the cluster would refuse them, and list them as not checked.
+// isOvertaken reports whether an earlier replay has gone further than this run. The cluster would then refuse a request that is no step,
+// since it has no request id, and list it as not checked.
+func (c *caseRun) isOvertaken(ctx context.Context) bool {
+	if !c.existed {
+		return false
+	}
+	got, err := c.replayer.client.Get(ctx, c.ID)
+	return err == nil && got.GetInstance().GetSeq() >= c.Seq(c.recorded)
+}
+
+// expire lets the deadlines before the end of the log pass, after the last step of the case.
+func (c *caseRun) expire(ctx context.Context, after *typesv1.ExportRow) error {
+	if !c.replayer.clock.wanted || c.isOvertaken(ctx) {
+		return nil
+	}
+	return c.replayer.expire(ctx, c.ID, c.state, c.Seq(c.recorded), after)
+}
+
+// playStepless sends the events before the next step that are no steps.
 func (c *caseRun) playStepless(ctx context.Context) error {
 	events := c.replayer.reading.Stepless(&c.Plan, c.recorded)
-	if len(events) > 0 && c.existed {
-		got, err := c.replayer.client.Get(ctx, c.ID)
-		if err == nil && got.GetInstance().GetSeq() >= c.Seq(c.recorded) {
-			return nil
-		}
+	if len(events) > 0 && c.isOvertaken(ctx) {
+		return nil
 	}
 	for _, e := range events {
 		_, err := c.replayer.send(ctx, &spexv1.TransitionRequest{Id: c.ID, ToState: e.State, ExpectedSeq: c.Seq(c.recorded), Data: e.Data.Map()})

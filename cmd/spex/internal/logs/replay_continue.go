@@ -54,7 +54,11 @@ func (c *caseRun) resume(ctx context.Context) error {
 		return fmt.Errorf("%w: the step in line %d is stored with the time of the column %q: give %s (or --meta %[3]q, if the step is new)",
 			errDoesNotFit, c.Events[0].Line, rival.Column, rival.TimeOption)
 	}
-	c.Plan, c.begun, c.incarnation, c.state = plan, true, in.GetIncarnation(), in.GetState()
+	if e := c.replayer.reading.FitsOnlyBeforeLast(&plan, history); e != nil {
+		return fmt.Errorf("%w: line %d fits only before the stored step %q, which has the same time", errDoesNotFit, e.Line, last.GetAction())
+	}
+	c.Plan, c.incarnation, c.state = plan, in.GetIncarnation(), in.GetState()
+	c.begun, c.existed = true, true
 	for ; c.recorded < len(c.Steps) && c.Seq(c.recorded) <= last.GetSeq(); c.recorded++ {
 		if c.Counts(c.recorded) {
 			c.tally.count(history.At(c.Seq(c.recorded)), c.request(c.recorded))
