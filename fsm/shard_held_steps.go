@@ -502,6 +502,7 @@ func (s *Shard) takeHeld(key machine.Key, st heldStep) (took []machine.StepRef, 
 		if res.Err == nil {
 			s.outcomes.countStep(st.cmd, res)
 			s.missingSteps().rememberRound(st.cmd, res)
+			s.renewPosition(key, st)
 		}
 		switch stored, _ := res.Value.(*StepResult); {
 		case stored != nil && stored.Effect >= typesv1.Effect_EFFECT_UNCHANGED:

@@ -647,6 +647,18 @@ func TestAStepThatOvertakesAHeldStepIsNotAccused(t *testing.T) {
 	})
 }
 
+func TestAStepThatOutlastsItsTombstoneKeepsItsPosition(t *testing.T) {
+	for level, want := range map[uint32]int{feature.HeldPositions - 1: 0, feature.HeldPositions: 1} {
+		r := newRental(t, "rental", level)
+		r.play("insure t=5s at=log/1 after=pay-1")
+		r.now = r.now.Add(72 * time.Hour)
+		r.play("begin; pay t=4s id=pay-1")
+		if got := r.shard.loadRecord(rentalKey).Positions.All(); len(got) != want {
+			t.Errorf("level %d: the instance has the positions %v, want %d", level, got, want)
+		}
+	}
+}
+
 func TestAnAwaitedCauseIsLostOnlyAfterTheHold(t *testing.T) {
 	const overtaken = "begin; ship after=p t=3s; deliver t=9s; deliver t=12s"
 	const arrives = "; pay id=p t=2s"

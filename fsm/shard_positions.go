@@ -161,6 +161,24 @@ func (s *Shard) movePosition(key machine.Key, rec *judge.InstanceRecord, c *stat
 	})
 }
 
+// renewPosition stores the position of a held step again once it is judged, if the step was held for so long that the tombstone with that
+// position has expired. The instance would otherwise not know how far that source was read.
+func (s *Shard) renewPosition(key machine.Key, st heldStep) {
+	p := st.cmd.GetObservation().GetPosition()
+	wasHeldLong := st.arrived+int64(s.retention.requestWindow()) <= s.machine.Now
+	if p == nil || !wasHeldLong || s.machine.Level < feature.HeldPositions {
+		return
+	}
+	rec := s.loadRecord(key)
+	if rec.Instance() == nil || s.checkSourceLimit(rec, p) != nil {
+		return
+	}
+	last, known := rec.Positions.Find(p.GetSource())
+	if !known || last.Major < p.GetMajor() {
+		s.movePosition(key, rec, st.cmd, positions.SourceRecordOutcome{HadNoInstance: true})
+	}
+}
+
 // checkSourceLimit refuses the position p if it is of a new source, and its identifier keeps positions of as many sources as it may
 // (MaxSources) and can forget none of them. rec and p may be nil.
 func (s *Shard) checkSourceLimit(rec *judge.InstanceRecord, p *typesv1.Position) *refusal.Error {

@@ -364,6 +364,8 @@ const (
 	StepsAfterRollout = 14
 	// RetiredUnchecked: the ledger keeps the unchecked findings of a version that is retired.
 	RetiredUnchecked = 14
+	// HeldPositions: a step that was held for longer than its tombstone lasts gives its position to its instance.
+	HeldPositions = 14
 	// UnmovedSteps: a step that a replay finds in the state in which it was judged keeps its transition, and what the model said of it then.
 	UnmovedSteps = 14
 )
