@@ -238,9 +238,13 @@ var surfaces = map[string]func(d *depot, row *spexv1.DeviationInfo) (text, want 
 	"HTTP, which the web UI reads": func(d *depot, row *spexv1.DeviationInfo) (string, string) {
 		return d.get("http://" + d.Server(d.nodes[0]).HTTPAddr() + "/v1/namespaces/default/deviations?only_list=true&states=" + row.GetState()), row.GetId()
 	},
-	"metrics": func(d *depot, row *spexv1.DeviationInfo) (string, string) {
-		return d.get("http://" + d.Server(d.Leader(d.nodes[0], 0)).MetricsAddr() + "/metrics"),
-			fmt.Sprintf(`spex_deviations_by_state{kind=%q,namespace="default",specification="parcel",state=%q} 1`, row.GetKind(), row.GetState())
+	"metrics": func(d *depot, row *spexv1.DeviationInfo) (text, want string) {
+		want = fmt.Sprintf(`spex_deviations_by_state{kind=%q,namespace="default",specification="parcel",state=%q} 1`, row.GetKind(), row.GetState())
+		inproc.Eventually(d.t, want, func() bool { // metrics count only the findings that have settled
+			text = d.get("http://" + d.Server(d.Leader(d.nodes[0], 0)).MetricsAddr() + "/metrics")
+			return strings.Contains(text, want)
+		})
+		return text, want
 	},
 	"ingest": func(d *depot, row *spexv1.DeviationInfo) (string, string) {
 		d.sh.stdin = `{"id": "ingested"}`

@@ -110,7 +110,7 @@ open,book,2015-03-02,6,5
 		s.write("tab.yaml", "name: "+name+strings.Replace(tabSpec[:strings.Index(tabSpec, "data:")], "model: specification", settings, 1))
 		s.says("spec apply tab.yaml", 0)
 	}
-	s.says(strings.Replace(replay, "--spec tab", "--spec by-state", 1)+"--prefix c --complete", 1, "timeouts 4")
+	s.says(strings.Replace(replay, "--spec tab", "--spec by-state", 1)+"--prefix c --complete", 1, "timeouts 2", "1 possible deviation") // two dates apart may be 25 hours
 	s.write("log.csv", "case,activity,time\nidle,__initialisation__,2015-03-01\nidle,settle,2015-03-04\n")
 	s.says(strings.Replace(replay, "--spec tab", "--spec learned", 1), 1, "timeouts 1")
 }

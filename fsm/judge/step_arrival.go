@@ -132,13 +132,12 @@ func (j *Judge) MayPrecedeOtherReporter(rec *InstanceRecord, version *SpecVersio
 // record may have waited in its source for any time, so it is only known to precede what happened after it had arrived.
 func (st *Step) lacksOrderWith(req *StepRequest, tolerance int64) bool {
 	switch {
-	case st.T.From == "":
+	case st.T.From == "", st.Kind.afterGap():
 		return false
 	case req.Sourced:
 		return st.Happened() != 0 && !st.HasFlag(FromSource)
 	}
-	isUndated := st.Happened() == 0 && !st.Kind.afterGap()
-	return isUndated && min(cmp.Or(req.EventTime, req.Arrived), req.Arrived)-tolerance <= st.arrived()
+	return st.Happened() == 0 && min(cmp.Or(req.EventTime, req.Arrived), req.Arrived)-tolerance <= st.arrived()
 }
 
 // excusesDeadlineOfUndated excuses f, a finding about a record without a time, if it is a missed deadline or a timeout that the timers have

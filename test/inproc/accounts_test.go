@@ -326,7 +326,7 @@ func (b *bookkeeper) compare() {
 	for _, spot := range list.GetBlindSpots() {
 		if spot.Reason == "gap" && spot.Source == "old" {
 			gaps += spot.Count
-		} else if spot.Reason != "gap" && spot.Kind != triage.OlderVersion {
+		} else if spot.Reason != "gap" && spot.Kind != triage.OlderVersion && spot.Kind != triage.Restored { // these count instances
 			listed += spot.Count
 		}
 	}
