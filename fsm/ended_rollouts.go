@@ -52,10 +52,10 @@ func (m lazyMigrator) endRollouts(to *judge.SpecVersionState) {
 // migrateBefore moves the instance of rec if it has to move before its step c is judged. It returns the identifier's record as it is then.
 // rec may be nil.
 func (m lazyMigrator) migrateBefore(rec *judge.InstanceRecord, c *statev1.Step) *judge.InstanceRecord {
-	rec = m.migrateIfDue(rec)
-	if rec.Instance() == nil {
+	if rec.Instance() == nil || m.successorOf(m.judge.Spec(rec.Spec)) == nil {
 		return rec
 	}
+	rec = m.migrateIfDue(rec)
 	own := m.judge.Spec(rec.Spec)
 	to, ended := m.successorOf(own), own.Successor.Record.GetUntil()
 	if to == nil || !isForOtherStepsOnly(own) || cmp.Or(c.GetEventTime(), m.entry.Now) < ended {

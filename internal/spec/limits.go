@@ -153,6 +153,9 @@ func checkText(field, v string, limit int) error {
 		return &FieldError{Field: field, Problem: fmt.Sprintf("is %d bytes long, the limit is %d", len(v), limit),
 			Hint: "use a shorter value", Kind: Limit}
 	}
+	if IsPrintableASCII(v) {
+		return nil
+	}
 	if !utf8.ValidString(v) {
 		return &FieldError{Field: field, Problem: fmt.Sprintf("%s is not valid UTF-8", quote(v)), Hint: "encode the text as UTF-8", Kind: Malformed}
 	}
@@ -163,6 +166,16 @@ func checkText(field, v string, limit int) error {
 		}
 	}
 	return nil
+}
+
+// IsPrintableASCII reports whether a text has only such characters, as most names do. It is quicker than decoding them.
+func IsPrintableASCII(text string) bool {
+	for i := range len(text) {
+		if text[i]-' ' > '~'-' ' {
+			return false
+		}
+	}
+	return true
 }
 
 // CheckIdentifier checks the identifier of an instance. The error is a *FieldError.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/spexio/spex/internal/spec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -102,7 +103,7 @@ func (f Fields) stamp() Stamp {
 
 // Clean returns up to limit bytes of a text, as UTF-8 with a space in place of each control character.
 func Clean(text string, limit int) string {
-	if !isPrintableASCII(text) {
+	if !spec.IsPrintableASCII(text) {
 		text = strings.Map(withoutControl, text)
 	}
 	if len(text) <= limit {
@@ -112,15 +113,6 @@ func Clean(text string, limit int) string {
 		limit--
 	}
 	return text[:limit]
-}
-
-func isPrintableASCII(text string) bool {
-	for i := range len(text) {
-		if text[i]-' ' > '~'-' ' {
-			return false
-		}
-	}
-	return true
 }
 
 func withoutControl(r rune) rune {
