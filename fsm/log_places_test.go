@@ -9,13 +9,11 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/timeline"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // playChanges is play for the changes of a database in several topics. The option place is LOG/NUMBER, or none for a record that does not
-// tell it. With the option statement, it is not that of the transaction. With the option ahead, the other topics are behind. A line without
-// at is for play.
+// tell it. With the option ahead, the other topics are behind. A line without at is for play.
 func (r *rental) playChanges(script string) {
 	for line := range strings.SplitSeq(script, ";") {
 		if !strings.Contains(line, "at=") {
@@ -34,9 +32,6 @@ func (r *rental) playChanges(script string) {
 		if _, err := fmt.Sscanf(a.Value("place"), "%d/%d", &place.Log, &place.Major); err == nil {
 			o.Reading.Database = 1
 		}
-		if a.Value("statement") != "" {
-			place.Major |= timeline.OfStatement
-		}
 		FitLogPlace(cmd.GetStep(), r.level)
 		r.apply(cmd)
 	}
@@ -54,9 +49,6 @@ func TestChangesHaveTheOrderOfTheirLog(t *testing.T) {
 		{"one second", "t=2s place=1/2", "t=2s place=1/3", ""},
 		{"a fault in one second", "t=2s place=1/3", "t=2s place=1/2", "activate; order"},
 		{"one transaction", "t=5s place=1/2", "t=2s place=1/2", ""},
-		{"statements", "t=5s place=2/2 statement=1", "t=2s place=2/3 statement=1", ""},
-		{"that may be one transaction", "t=5s place=2/3 statement=1", "t=2s place=2/2 statement=1", open},
-		{"that are too far apart for one", "t=8m place=2/3 statement=1", "t=2s place=2/2 statement=1", "activate; order"},
 		{"a failover", "t=2s place=1/9", "t=5s place=2/1", ""},
 		{"to a slower clock", "t=5s place=1/9", "t=2s place=2/1", open},
 		{"a fault long before a failover", "t=8m place=2/1", "t=2s place=1/9", "activate; order"},
@@ -99,11 +91,6 @@ func TestLogPlacesBesideOtherEvidence(t *testing.T) {
 		{"a step from that level", created + ordered + "upgrade; " + lockWait, "new --[activate]-> active (no_log_place)", level - 1},
 		{"one topic needs no places", created + "activate at=b/1 t=5s place=none; order at=b/2 t=2s place=none", "activate; order", level},
 		{"nor does it follow them", created + "order at=b/1 t=2s place=1/9; activate at=b/2 t=3s place=1/2", "", level},
-		{
-			"two changes of one status have an order in any transaction",
-			created + "activate>active at=a/2 t=2s place=2/2 statement=1; order>ordered at=a/3 t=3s place=2/3 statement=1",
-			"activate; order", level,
-		},
 		{"a service tells of the same change", created + "order at=b/1 t=2s place=1/2; order t=9.1s", "", level},
 		{"or of one after it arrived", created + "order at=b/1 t=9m59s place=1/2; minutes_later; order t=10m3.1s", "order", level},
 		{"a change waits for a service", created + "order t=5.1s; " + lockWait, "new --[activate]-> active (two_reporters)", level},
@@ -161,15 +148,5 @@ func TestTopicsGiveTheVerdictsOfTheirLog(t *testing.T) {
 		if got, want := topics.named(), inOrder.named(); got != want {
 			t.Fatalf("got %q after %s\nwant %q, as after %s", got, topics, want, inOrder)
 		}
-	}
-}
-
-// Rows of one table may be written by one transaction in any order.
-func TestStatementsInOneTopicMayBeOneTransaction(t *testing.T) {
-	r := newRental(t, "rental", feature.LogPlaces)
-	r.playChanges("->new mode=begins at=a/1 t=1s place=2/1 statement=1; pay at=a/2 t=2s place=2/2 statement=1;" +
-		"credit n=1 at=b/1 t=3s place=2/3 statement=1; charge n=1 at=b/2 t=4s place=2/4 statement=1")
-	if got := r.named(); len(r.accusations()) > 0 || !strings.HasSuffix(got, "(no_log_place)") {
-		t.Errorf("got %q after %s", got, r)
 	}
 }

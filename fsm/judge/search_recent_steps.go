@@ -107,14 +107,11 @@ func (r *recentSteps) firstFrom(rank uint64) int {
 }
 
 // unordered reports whether nothing proves the order of the recent steps at the indexes i and k: neither a cause nor the version of a row
-// does, and their times are close or their clocks may be wrong. Or they may be one transaction.
+// does, and their times are close or their clocks may be wrong.
 func (r *recentSteps) unordered(i, k int) bool {
 	a, b := &r.steps[i], &r.steps[k]
 	if a.isExported() && b.isExported() {
 		return a.isTiedWith(&b.OrderEvidence)
-	}
-	if a.mayShareTransaction(b.Step) {
-		return true
 	}
 	if b.when.Time < a.when.Time {
 		a, b = b, a

@@ -43,15 +43,6 @@ func (st *Step) logLeavesOpen(o *Step) bool {
 	return max(a.Time-b.Time, b.Time-a.Time) <= timeline.MaxCommitDelay
 }
 
-// mayShareTransaction reports whether two steps are changes whose order would not count if they were one transaction, and their records do
-// not tell whether they are. Changes of state in one stream have an order even then.
-func (st *Step) mayShareTransaction(o *Step) bool {
-	if st.Extra.GetLogPlace() == nil || !st.commit().MayBe(o.commit()) {
-		return false
-	}
-	return st.inOtherStream(&o.OrderEvidence) || st.T.From == st.T.To || o.T.From == o.T.To
-}
-
 // needsLogPlace reports whether the step is a change whose time is not known to be that of its commit. Below feature.LogPlaces, all that
 // shows this is a whole second from one of several streams which each prove their own order.
 func (st *Step) needsLogPlace() bool {

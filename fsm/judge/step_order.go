@@ -469,7 +469,7 @@ func (st *Step) whyUnordered(o *Step, c closeStepCriteria) string {
 	switch near := st.IsCloseTo(o, c); {
 	case st.isTiedWith(&o.OrderEvidence):
 		return possible.EqualTimes
-	case st.logLeavesOpen(o), st.mayShareTransaction(o):
+	case st.logLeavesOpen(o):
 		return possible.NoLogPlace
 	case !near && (st.hasSourceTolerance() || o.hasSourceTolerance()):
 		return possible.SourceClock

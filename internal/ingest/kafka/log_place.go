@@ -9,7 +9,6 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/verdict/timeline"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -101,12 +100,11 @@ func (c *change) placeInBinlog() *typesv1.LogPlace {
 		return nil
 	}
 	_, begins, _ := strings.CutLast(c.transaction, ",pos=")
-	log := base + " " + c.origin.Get("server_id").String()
 	position, err := strconv.ParseUint(begins, 10, 64)
 	if err != nil {
-		return logPlace(log+" statements", number|timeline.OfStatement, c.origin.Get("pos").Uint())
+		position = c.origin.Get("pos").Uint()
 	}
-	return logPlace(log, number, position)
+	return logPlace(base+" "+c.origin.Get("server_id").String(), number, position)
 }
 
 // placeInSQLServer reads the position of a commit, such as 00000027:00000758:0005.

@@ -48,8 +48,6 @@ func orderInLog(a, b source.Record) string {
 		return "by time"
 	case !known:
 		return "two logs"
-	case commit(a).MayBe(commit(b)):
-		return []string{"before", "", "after"}[order+1] + " or together"
 	}
 	return []string{"before", "together", "after"}[order+1]
 }
@@ -64,16 +62,14 @@ func TestChangesHaveTheOrderOfTheirLog(t *testing.T) {
 		return fmt.Sprintf(`"server_id":%d,"file":%q,"pos":%d,"row":0`, server, file, pos)
 	}
 	for _, tt := range []struct{ name, both, a, b, want string }{
-		{"a binary log", shop + `"gtid":null,`, binlog(1, "binlog.000002", 900), binlog(1, "binlog.000002", 1000), "before or together"},
-		{"rotated", shop, binlog(1, "a.b.999999", 900), binlog(1, "a.b.1000000", 157), "before or together"},
+		{"a binary log", shop + `"gtid":null,`, binlog(1, "binlog.000002", 900), binlog(1, "binlog.000002", 1000), "before"},
+		{"rotated", shop, binlog(1, "a.b.999999", 900), binlog(1, "a.b.1000000", 157), "before"},
 		{"another server", shop, binlog(1, "binlog.000009", 900), binlog(2, "binlog.000001", 157), "two logs"},
 		{"other files", shop, binlog(1, "a.000009", 900), binlog(1, "b.000001", 157), "two logs"},
-		{"two schemas", at + `"name":"main",`, `"db":"a",` + binlog(1, "b.1", 9), `"db":"b",` + binlog(1, "b.1", 8), "after or together"},
+		{"two schemas", at + `"name":"main",`, `"db":"a",` + binlog(1, "b.1", 9), `"db":"b",` + binlog(1, "b.1", 8), "after"},
 		{"two connectors", at, `"name":"a",` + binlog(1, "b.1", 9), `"name":"b",` + binlog(1, "b.1", 8), "two databases"},
-		{"named by the topics", at, binlog(1, "b.1", 9), binlog(1, "b.1", 10), "before or together"},
+		{"named by the topics", at, binlog(1, "b.1", 9), binlog(1, "b.1", 10), "before"},
 		{"one transaction", shop + `"transaction_id":"file=b.1,pos=4",`, binlog(1, "b.1", 9), binlog(1, "b.1", 10), "together"},
-		{"two transactions", shop + binlog(1, "b.1", 9) + ",", `"transaction_id":"file=b.1,pos=4"`, `"transaction_id":"file=b.1,pos=8"`, "before"},
-		{"named from now on", shop + binlog(1, "b.1", 9) + ",", `"gtid":null`, `"transaction_id":"file=b.1,pos=8"`, "two logs"},
 		{"MySQL", shop, one + `9",` + binlog(1, "b.7", 9), one + `10",` + binlog(1, "b.1", 9), "before"},
 		{"MySQL, one transaction", shop, one + `9",` + binlog(1, "b.1", 9), one + `9",` + binlog(1, "b.1", 10), "together"},
 		{"MySQL, a failover", shop, one + `9"`, `"gtid":"4e11fa47-71ca-11e1-9e33-c80aa9429562:1"`, "two logs"},

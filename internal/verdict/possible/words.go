@@ -39,9 +39,8 @@ var orderWords = map[string]struct{ why, remedy string }{
 		"Set clock_skew in the mapping to how far its times can really be wrong; the default is 5 minutes.",
 	},
 	NoLogPlace: {
-		"The steps would be correct in another order, and Debezium's records do not place both transactions in one log of their database.",
-		"For MySQL without GTIDs, set the connector's provide.transaction.metadata to true; " +
-			"for flattened rows, add name, db, source.ts_ms and these to add.fields: gtid, file, pos and server_id for MySQL and MariaDB, " +
+		"The steps would be correct in another order, and Debezium's records do not place both in one log of their database.",
+		"For flattened rows, add name, db, source.ts_ms and these to add.fields: gtid, file, pos and server_id for MySQL and MariaDB, " +
 			"source.ts_us and lsn for PostgreSQL, commit_lsn for SQL Server, ord for MongoDB; " +
 			"after a failover, or with another connector, compare the instance with your own records.",
 	},

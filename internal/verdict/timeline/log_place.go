@@ -12,9 +12,6 @@ type LogPlace struct {
 	Major, Minor uint64
 }
 
-// OfStatement is set in the Major of each place in a log whose records do not tell where their transactions begin.
-const OfStatement = 1 << 63
-
 // MaxCommitDelay is how long after its time a change is taken to be committed at most. MySQL and MariaDB date a change by the second in
 // which its statement began, and the statement may then wait for a lock.
 const MaxCommitDelay = int64(5 * time.Minute)
@@ -32,15 +29,6 @@ func (s *Step) commit() Commit { return Commit{s.Database, s.Commit, s.Place} }
 func (c Commit) Is(o Commit) bool {
 	oneDatabase := c.Database != 0 && c.Database == o.Database
 	return oneDatabase && c.Place == o.Place && (c.Place.Log != 0 || c.Time == o.Time)
-}
-
-// MayBe reports whether c and o are different statements that may belong to one transaction.
-func (c Commit) MayBe(o Commit) bool {
-	if c.Place.Major&OfStatement == 0 {
-		return false
-	}
-	order, _ := c.CompareInLog(o)
-	return order != 0 && max(c.Time-o.Time, o.Time-c.Time) <= MaxCommitDelay
 }
 
 // CompareInLog compares two commits by their places, like cmp.Compare. known is false, and order 0, unless both are in one log. That also
