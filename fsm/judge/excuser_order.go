@@ -72,7 +72,8 @@ func (x FaultExcuser) leavesTimeoutUndecided(seq uint64) bool {
 // addUndecidedDeviation gives the instance the possible deviation d, for a fault that a search for another order could not prove within its
 // budget, unless a missing step is the reason for the doubt. It also flags the order of the instance's steps as unknown.
 func (x FaultExcuser) addUndecidedDeviation(d *possible.Deviation) {
-	if r := x.Judge.replaying; r == nil || !r.excused.has(faultKey{seq: possible.Newest(d), kind: d.Kind, rule: d.Rule}) {
+	r := x.Judge.replaying
+	if r == nil || !r.excused.has(faultKey{seq: possible.Newest(d), kind: d.Kind, rule: d.Rule}) {
 		x.addPossibleDeviation(d, possible.SearchLimit, false)
 	}
 	x.In.OrderUnknown = true

@@ -224,7 +224,8 @@ func (r *tiedRun) fits(at model.Frontier, i, spare int, needsOther bool) bool {
 		r.tried++
 		r.actions[i], r.actions[k] = r.actions[k], r.actions[i]
 		next, violations := r.after(at, r.actions[i])
-		fits := r.tried > maxTiedSteps || violations <= spare && r.fits(next, i+1, spare-violations, needsOther && k == i)
+		stillNeedsOther := needsOther && k == i
+		fits := r.tried > maxTiedSteps || violations <= spare && r.fits(next, i+1, spare-violations, stillNeedsOther)
 		r.actions[i], r.actions[k] = r.actions[k], r.actions[i]
 		if fits {
 			return true

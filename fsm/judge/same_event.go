@@ -40,7 +40,8 @@ func (sv *SpecVersionState) PairingWith(in *Instance, seq uint64, next *Step, le
 	if stored.IsLoggedAction() || next.IsLoggedAction() {
 		p.Guessed = !stored.namesSenderOf(next)
 		stays := stored.T.From == stored.T.To && !sv.forbids(stored)
-		p.MayBeSecond = stored.Stamp.OtherSender(next.Stamp) || stays && (p.Guessed || p.Differs)
+		isInDoubt := p.Guessed || p.Differs
+		p.MayBeSecond = stored.Stamp.OtherSender(next.Stamp) || stays && isInDoubt
 	}
 	return p
 }

@@ -1,9 +1,9 @@
 package judge
 
 import (
-	"cmp"
 	"slices"
 
+	"github.com/spexio/spex/fsm/internal/positions"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
@@ -98,8 +98,11 @@ func (j *Judge) isUndatedRecord(req *StepRequest) bool {
 func (j *Judge) MayPrecedeOtherReporter(rec *InstanceRecord, version *SpecVersionState, c *statev1.Step, req *StepRequest) bool {
 	in, h := rec.Live, &rec.Live.History
 	isRecord := j.isUndatedRecord(req) && req.Database == 0 && rec.SharedWithService()
-	isCall := !req.Sourced && rec.Positions != nil && j.Entry.Level >= feature.UntimedRecords
-	if !(isRecord || isCall) || !MayMove(c) || !j.ReordersSteps(version, in) {
+	isCall := j.Entry.Level >= feature.UntimedRecords && mayOvertakeUndated(rec, req)
+	if !isRecord && !isCall {
+		return false
+	}
+	if !MayMove(c) || !j.ReordersSteps(version, in) {
 		return false
 	}
 	unordered := slices.DeleteFunc(h.UpTo(in.Latest(), MaxReplayed), func(seq uint64) bool {
@@ -128,6 +131,15 @@ func (j *Judge) MayPrecedeOtherReporter(rec *InstanceRecord, version *SpecVersio
 	return !fits && (in.Seq > MaxReplayed || !h.Has(1))
 }
 
+// mayOvertakeUndated reports whether req is a service's step with a time of its own, and a source has told of the instance without times.
+func mayOvertakeUndated(rec *InstanceRecord, req *StepRequest) bool {
+	if rec.Positions == nil || req.Sourced {
+		return false
+	}
+	hasNoTimes := func(p positions.SourcePosition) bool { return p.EventTime == 0 }
+	return req.EventTime != 0 && !req.Stamp.IsTyped() && slices.ContainsFunc(rec.Positions.All(), hasNoTimes)
+}
+
 // lacksOrderWith reports whether nothing orders the stored step and req, which is a record without a time or a step of a service. Such a
 // record may have waited in its source for any time, so it is only known to precede what happened after it had arrived.
 func (st *Step) lacksOrderWith(req *StepRequest, tolerance int64) bool {
@@ -137,7 +149,7 @@ func (st *Step) lacksOrderWith(req *StepRequest, tolerance int64) bool {
 	case req.Sourced:
 		return st.Happened() != 0 && !st.HasFlag(FromSource)
 	}
-	return st.Happened() == 0 && min(cmp.Or(req.EventTime, req.Arrived), req.Arrived)-tolerance <= st.arrived()
+	return st.Happened() == 0 && min(req.EventTime, req.Arrived)-tolerance <= st.arrived()
 }
 
 // excusesDeadlineOfUndated excuses f, a finding about a record without a time, if it is a missed deadline or a timeout that the timers have

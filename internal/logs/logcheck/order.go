@@ -51,7 +51,7 @@ func (r *Reading) tieCloseTimes(events []eventlog.Event) {
 // withoutFarTimes returns the events, or a copy in which each that is dated over a day ahead has the time of the one before, and so misses
 // no deadline. A nearer time stays: a wrong time zone shifts all rows alike, and the next export must find the same times stored.
 func withoutFarTimes(events []eventlog.Event) []eventlog.Event {
-	isFar := func(e eventlog.Event) bool { return eventlog.IsAhead(e.Time.Add(-24 * time.Hour)) }
+	isFar := func(e eventlog.Event) bool { return storable(e.Time) && eventlog.IsAhead(e.Time.Add(-24*time.Hour)) }
 	if len(events) < 2 || !isFar(events[len(events)-1]) {
 		return events
 	}

@@ -54,8 +54,9 @@ func (c *caseRun) resume(ctx context.Context) error {
 		return fmt.Errorf("%w: the step in line %d is stored with the time of the column %q: give %s (or --meta %[3]q, if the step is new)",
 			errDoesNotFit, c.Events[0].Line, rival.Column, rival.TimeOption)
 	}
-	if e := c.replayer.reading.FitsOnlyBeforeLast(&plan, history); e != nil {
-		return fmt.Errorf("%w: line %d fits only before the stored step %q, which has the same time", errDoesNotFit, e.Line, last.GetAction())
+	misfit := c.replayer.reading.FitsOnlyBeforeLast(&plan, history)
+	if misfit != nil {
+		return fmt.Errorf("%w: line %d fits only before the stored step %q, which has the same time", errDoesNotFit, misfit.Line, last.GetAction())
 	}
 	c.Plan, c.incarnation, c.state = plan, in.GetIncarnation(), in.GetState()
 	c.begun, c.existed = true, true
