@@ -94,7 +94,7 @@ type demotion struct {
 	polls int
 	// probed is when new connections were last found to lead to this server.
 	probed time.Time
-	// transactions is that of the last standing, and active when the server was last seen to take writes.
+	// transactions is the server's snapshot of transaction ids at the last poll. active is when it was last seen to take writes.
 	transactions string
 	active       time.Time
 	// isQuiet is set if that was so long ago that the server may be a former primary.

@@ -90,7 +90,7 @@ func (r *Reading) inStoredOrder(c eventlog.Case, h History) eventlog.Case {
 	return c
 }
 
-// isEventOf reports whether a stored step is that of an event, with its data. A beginning has no data.
+// isEventOf reports whether a stored step records an event, with the same data. A beginning has no data.
 func (r *Reading) isEventOf(s *spexv1.Step, e *eventlog.Event) bool {
 	return r.records(s, e) && (s.GetSeq() == 1 || sameData(e.Data.Map(), s.GetData(), r.def.GetData(), sameText))
 }

@@ -38,7 +38,7 @@ type Start struct {
 	// Time is zero if the log has none. Line is that of the event that shows the beginning, 0 in a case without events.
 	Time time.Time
 	Line int
-	// Resolution is that of Time, as in eventlog.Event.
+	// Resolution is how long after Time the case may have begun, such as a day if the log has only dates.
 	Resolution time.Duration
 }
 

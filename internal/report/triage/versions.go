@@ -82,7 +82,8 @@ const maxNamedStates = 10
 func OlderParts(own, newest *typesv1.Specification, reopened rollout.Reopened) func(state string, instances uint64) []*spexv1.BlindSpot {
 	differs, stuck := misses(own, newest), func(string) bool { return false }
 	if lookup.Judges(own) && lookup.Judges(newest) {
-		if stuck = rollout.Stuck(own, newest, reopened); own.GetRollout() != nil {
+		stuck = rollout.Stuck(own, newest, reopened)
+		if own.GetRollout() != nil {
 			differs = rollout.Differs(own, newest, reopened)
 		} else {
 			missed, exposed := differs, rollout.Exposed(own, newest)

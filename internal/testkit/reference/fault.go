@@ -22,7 +22,7 @@ type Fault struct {
 	Step int
 	// Name is the transition, the rule, or the state of a timeout.
 	Kind, Name string
-	// Key is that of a deadline with per, and Wait the time in which a deadline or a timeout has run.
+	// Key tells the deadlines of a rule with per apart. Wait is the time in which a deadline or a timeout has run.
 	Key  int
 	Wait Wait
 }
