@@ -122,6 +122,7 @@ func TestAsyncFullIsNotToldWhenAskedFor(t *testing.T) {
 		defer r.end()
 		for i, want := range []error{nil, ErrFull, ErrFull} {
 			if i == 2 {
+				synctest.Wait() // until the probe has had its answer, which would end the outage
 				r.outage.change(func() { r.outage.silent = true })
 			}
 			if err := r.add(context.Background(), r.call(fmt.Sprint("x", i), nil)); err != want {
