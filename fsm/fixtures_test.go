@@ -328,7 +328,7 @@ func (r *rental) restore(nothingLost, withFeed bool) {
 	r.apply(&statev1.Command{Kind: &statev1.Command_RestoreRecords{RestoreRecords: &statev1.RestoreRecords{Revision: 1, Payload: machinetest.Inline(r, content)}}})
 	end := &statev1.Restore{Revision: 2, Phase: statev1.RestorePhase_RESTORE_PHASE_COMPLETE, StepsLost: !nothingLost}
 	if withFeed {
-		end.TimeUnixNano = r.now.UnixNano()
+		end.BackupBeganAt = r.now.UnixNano()
 		for _, report := range r.shard.Reports(0, reports.Filter{}, 100).Reports {
 			r.shard.restore.reports = append(r.shard.restore.reports, &statev1.ReportRecord{Time: report.Time, Step: report.Step, Spec: report.Spec})
 		}

@@ -224,7 +224,6 @@ func (l *life) restore() {
 	}
 	l.finishErasures()
 	l.now = l.now.Add(timeline.UsualDelay + time.Second) // a restore doubts the findings that have not settled
-	l.toShard(l.shards[0], &statev1.Command{Kind: &statev1.Command_AcknowledgeOutbox{AcknowledgeOutbox: &statev1.AcknowledgeOutbox{}}})
 	resetsTime, compared := l.level() >= feature.ResetTime && l.oneIn(4), namespaces
 	// A restore judges the steps that wait for a seal. After a reset, nothing tells whether a finding came before a deletion.
 	if resetsTime || slices.ContainsFunc(l.shards, func(g *group) bool { return g.memory.Stats().Awaiting > 0 }) {

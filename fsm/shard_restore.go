@@ -140,7 +140,7 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) machine.Result {
 		s.resumeAfterRestore(res)
 		reports := s.restore.reports
 		s.publishRestoredReports()
-		s.missingSteps().doubtUnsettled(reports, next.GetTimeUnixNano()-int64(timeline.UsualDelay))
+		s.missingSteps().doubtUnsettled(reports, next.GetBackupBeganAt()-int64(timeline.UsualDelay))
 		s.judge.ArrivalDelays.ObserveRestore(next.GetTimeUnixNano(), s.machine.Now)
 	}
 	s.judge.SoonestDeadline = 0

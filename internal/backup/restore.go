@@ -115,7 +115,7 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 		return nil, err
 	}
 	found.restore.Backup = append(sum[:], hashOf(standIns)...)
-	found.restore.StepsLost = marks
+	found.restore.StepsLost, found.restore.BackupBeganAt = marks, m.BeganAt.UnixNano()
 	if opts.NothingLost {
 		found.restore.LostSlots = lostSlots(standIns)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/spexio/spex/internal/testkit/bare"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/reports"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -149,7 +150,8 @@ func (m *machines) countReport(r *statev1.ReportRecord) {
 		return
 	}
 	sum, key := m.reports[r.GetSpec().GetName()], counter{reported, r.GetStep().GetKey().GetId() + " " + what}
-	if m.restoring {
+	excusedByRestore := change < 0 && r.GetFinding().GetText() == missingstep.Restore
+	if m.restoring && !excusedByRestore {
 		erased := r.GetStep().GetKey().GetId() == "(erased)" // its findings were counted under its identifier
 		if change < 0 || sum[key] == 0 && !erased {
 			m.Fatalf("a restore reports what does not stand: %v", r)

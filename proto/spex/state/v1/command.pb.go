@@ -7186,7 +7186,9 @@ type Restore struct {
 	// The old cluster may have stored steps since the backup, so the shards mark the instances under way. From feature level 11.
 	StepsLost bool `protobuf:"varint,11,opt,name=steps_lost,json=stepsLost,proto3" json:"steps_lost,omitempty"`
 	// If there are any, only these slots have lost steps. The shards are those of the old cluster. From feature level 12.
-	LostSlots     []*SlotRange `protobuf:"bytes,12,rep,name=lost_slots,json=lostSlots,proto3" json:"lost_slots,omitempty"`
+	LostSlots []*SlotRange `protobuf:"bytes,12,rep,name=lost_slots,json=lostSlots,proto3" json:"lost_slots,omitempty"`
+	// When the backup began, unix nanoseconds. The logs of a quiet cluster end before that. From feature level 14.
+	BackupBeganAt int64 `protobuf:"varint,13,opt,name=backup_began_at,json=backupBeganAt,proto3" json:"backup_began_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7289,6 +7291,13 @@ func (x *Restore) GetLostSlots() []*SlotRange {
 		return x.LostSlots
 	}
 	return nil
+}
+
+func (x *Restore) GetBackupBeganAt() int64 {
+	if x != nil {
+		return x.BackupBeganAt
+	}
+	return 0
 }
 
 // Recover tells a machine that it may have lost the end of its log. A shard needs it again until it has marked all its instances.
@@ -8512,7 +8521,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x06action\x18\x04 \x01(\tR\x06action\x12\x1c\n" +
 	"\tnamespace\x18\x05 \x01(\tR\tnamespace\x12\x18\n" +
 	"\asubject\x18\x06 \x01(\tR\asubject\x12\x16\n" +
-	"\x06detail\x18\a \x01(\tR\x06detail\"\xa1\x03\n" +
+	"\x06detail\x18\a \x01(\tR\x06detail\"\xc9\x03\n" +
 	"\aRestore\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x121\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1b.spex.state.v1.RestorePhaseR\x05phase\x12\x16\n" +
@@ -8526,7 +8535,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"steps_lost\x18\v \x01(\bR\tstepsLost\x127\n" +
 	"\n" +
-	"lost_slots\x18\f \x03(\v2\x18.spex.state.v1.SlotRangeR\tlostSlots\"\x19\n" +
+	"lost_slots\x18\f \x03(\v2\x18.spex.state.v1.SlotRangeR\tlostSlots\x12&\n" +
+	"\x0fbackup_began_at\x18\r \x01(\x03R\rbackupBeganAt\"\x19\n" +
 	"\aRecover\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\"@\n" +
 	"\n" +
