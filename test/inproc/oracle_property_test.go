@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/report/settle"
 	"github.com/spexio/spex/internal/server"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
@@ -136,7 +137,8 @@ func TestOracleOnACluster(t *testing.T) {
 		for _, seed := range seedsOr(1) {
 			ledgers = append(ledgers, runTwins(t, f, seed, occurred)...)
 		}
-		// Messages are spread over time.
+		// Messages wait until their findings have settled, and are spread over time.
+		f.advance(settle.Longest)
 		for told := -1; told < len(hook.received()); {
 			told = len(hook.received())
 			f.advance(time.Minute)
