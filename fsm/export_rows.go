@@ -58,7 +58,13 @@ func (p *stepPipeline) doubtLearnedTies() {
 
 // recordMissingBeforeRow gives the instance an entry for the steps that the export lacks before a row, unless it has that entry.
 func (p *stepPipeline) recordMissingBeforeRow(req *judge.StepRequest) {
-	for _, m := range p.in.MissingBeforeRow(p.cmd.GetExportRow(), min(cmp.Or(req.EventTime, p.entry.Now), p.entry.Now)) {
+	row, at := p.cmd.GetExportRow(), min(cmp.Or(req.EventTime, p.entry.Now), p.entry.Now)
+	entries := p.in.MissingBeforeRow(row, at)
+	loops := p.version.MissingForRepeats(p.in, row.GetRepeated(), at)
+	if loops != nil {
+		entries = entries.With(loops)
+	}
+	for _, m := range entries {
 		if !slices.ContainsFunc(p.in.Missing, func(old *statev1.MissingStep) bool { return old.Reason == m.Reason && old.Seq == m.Seq }) {
 			p.in.Missing = p.in.Missing.With(m)
 			p.shard.missingSteps().mergeIfTooMany(p.version, p.in)

@@ -54,7 +54,7 @@ func (s *Shard) doubtRepeat(rec *judge.InstanceRecord, version *judge.SpecVersio
 		if version.RuleSet.Mentions(action) {
 			ruled = append(ruled, action)
 		}
-		if rec.Live != nil && (version.RuleSet.Needs(action) || version.RestartsTimeout(c.GetToState(), action)) {
+		if rec.Live != nil && version.NeedsLoop(c.GetToState(), action) {
 			step := proto.CloneOf(c)
 			step.Action = action
 			s.missingSteps().recordStep(step, missingstep.NoAction, arrived)

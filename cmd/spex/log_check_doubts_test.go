@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -85,4 +86,42 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 	root.write("export", logText("case,activity,time,fee|b,submit,@30,1.0"))
 	root.says(replay, cli.ExitFailed, `line 2 has "submit"`, `with "1.0" for "fee", and the stored step has "1"`)
 	root.says("log check export loan.yaml --draw loan.PNG", cli.ExitUsage, "only SVG", "loan.svg")
+}
+
+// A row that repeats a state may be the step that a deadline awaits, that a rule counts, or that restarts the timeout.
+func TestARepeatedRowExcusesWhatItsStepCouldExplain(t *testing.T) {
+	long.InGate(t)
+	s := presentSession(t)
+	const (
+		head    = "name: loan\ntransitions: [[draft, fund, funded], [funded, remind, funded], [funded, repay, repaid]]\n"
+		awaited = "rules: [{name: reminded, action: fund, expect: remind, within: 3h}]"
+		counted = "rules: [{name: reminded, action: repay, require: count.remind >= 1}]"
+	)
+	for i, c := range []struct {
+		name, settings, rows string
+		accused              bool
+	}{
+		{"in time", awaited, "a,funded,@2|a,funded,@4|a,repaid,@9", false},
+		{"in time, as the last row", awaited, "a,funded,@2|a,funded,@4|b,draft,@9", false},
+		{"too late", awaited, "a,funded,@2|a,funded,@6|a,repaid,@9", true},
+		{"no repeat", awaited, "a,funded,@2|a,repaid,@9", true},
+		{"counted", counted, "a,funded,@2|a,funded,@4|a,repaid,@9", false},
+		{"nothing to count", counted, "a,funded,@2|a,repaid,@9", true},
+		{"the timeout begins anew", "transition_timeout: 5h", "a,funded,@2|a,funded,@6|a,repaid,@9", false},
+		{"the timeout of a state goes on", "timeouts: {funded: 5h}", "a,funded,@2|a,funded,@6|a,repaid,@9", true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := session{t, s.sh}
+			s.write("loan.yaml", head+c.settings)
+			s.write("export", logText("case,status,time|a,draft,@1|"+c.rows))
+			want := []string{"possible deviation", "!DEVIATION"}
+			if c.accused {
+				want = []string{"DEVIATION", "!possible deviation"}
+			}
+			s.says("log check export loan.yaml --states-only", 1, want...)
+			own := fmt.Sprint(" --namespace repeats-", i)
+			s.says("spec apply loan.yaml"+own, 0)
+			s.says("replay export --spec loan --states-only"+own, 1, want...)
+		})
+	}
 }

@@ -98,9 +98,13 @@ func without(a, b []finding) []finding {
 	return a
 }
 
-// findsLike reports whether two verdicts have the same findings and unchecked rules.
-func (v verdict) findsLike(o verdict) bool {
-	rules := func(v verdict) []string { return slices.Compact(slices.Sorted(slices.Values(v.unchecked))) }
+// findsLike reports whether two verdicts have the same findings and unchecked rules. The looped rules may be unchecked in only one: a file
+// lists the row that repeats a state, and a source the rules of its instance.
+func (v verdict) findsLike(o verdict, looped []string) bool {
+	rules := func(v verdict) []string {
+		all := slices.Compact(slices.Sorted(slices.Values(v.unchecked)))
+		return slices.DeleteFunc(all, func(rule string) bool { return slices.Contains(looped, rule) })
+	}
 	return len(v.findings) == len(o.findings) && len(without(v.findings, o.findings)) == 0 && slices.Equal(rules(v), rules(o))
 }
 

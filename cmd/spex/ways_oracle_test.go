@@ -409,7 +409,8 @@ func (d naiveDeadline) judge(s naiveSpec, steps []happening, end int, v *verdict
 			}
 		}
 		closes, opens := slices.Contains(d.expect, h.action), slices.Contains(d.actions, h.action) && (d.exempt == "" || h.state != d.exempt)
-		isFutile := h.wrong != "" && s.knows(h.state) && !overlap(d.expect, s.actionsAfter(h.state))
+		isAllowed := h.wrong == "" || i > 0 && slices.Contains(s.edges, edge{steps[i-1].adoptedIn, h.action, h.state}) // an adoption is trusted
+		isFutile := !isAllowed && s.knows(h.state) && !overlap(d.expect, s.actionsAfter(h.state))
 		if !d.perKey {
 			h.key = "all"
 		}

@@ -183,9 +183,12 @@ func (p *trip) logCheck(flags ...string) outcome {
 			if f.kind == "forbidden" && row["action"] == "__missed__" {
 				f.kind = "missed"
 			}
-			if f.kind == "rule_unchecked" {
+			switch f.kind {
+			case "rule_unchecked":
 				v.unchecked = append(v.unchecked, f.rule)
-			} else {
+			case "possible":
+				v.possible = append(v.possible, f.rule)
+			default:
 				v.findings = append(v.findings, f)
 			}
 			o.cases[row["case"]] = v
@@ -213,7 +216,8 @@ func (p *trip) adopt() {
 		for _, records := range w.cases {
 			id := records[0].id
 			ingested, replayed := stored.cases[id], stored.cases["replayed-"+id]
-			if !ingested.findsLike(checked.cases[id]) || !ingested.findsLike(replayed) || ingested.adopted != replayed.adopted {
+			looped := w.judge(records, lastHour, "")[0].looped
+			if !ingested.findsLike(checked.cases[id], looped) || !ingested.findsLike(replayed, looped) || ingested.adopted != replayed.adopted {
 				one := workflow{w.naiveSpec, w.shape, [][]record{records}}
 				p.Fatalf("%s%singest    %+v\nlog check %+v\nreplay    %+v", w.yaml(), jsonLines(0, lastHour, one), ingested, checked.cases[id], replayed)
 			}

@@ -1,6 +1,9 @@
 package judge
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
@@ -89,6 +92,23 @@ func (in *Instance) MissingBeforeRow(row *typesv1.ExportRow, at int64) (entries 
 	return entries.With(&statev1.MissingStep{
 		Reason: missingstep.Skipped, From: min(max(since, 0), until), Until: until, Seq: in.Seq, Steps: row.GetUnreadable(),
 	})
+}
+
+// MissingForRepeats returns the entry for the steps that some rows may stand for, which have repeated the state of an instance until the
+// time at. It is nil if no check needs such steps. rows may be nil.
+func (sv *SpecVersionState) MissingForRepeats(in *Instance, rows *typesv1.RepeatedRows, at int64) *statev1.MissingStep {
+	if rows.GetCount() == 0 {
+		return nil
+	}
+	actions := slices.DeleteFunc(sv.Table().Loops(in.State, rows.HasData), func(action string) bool { return !sv.NeedsLoop(in.State, action) })
+	if len(actions) == 0 {
+		return nil
+	}
+	until := min(cmp.Or(rows.Until, at), at)
+	return &statev1.MissingStep{
+		Reason: missingstep.NoAction, Actions: actions, From: min(rows.From, until), Until: until, Seq: in.Seq, Steps: rows.Count,
+		MayLower: rows.HasNegative,
+	}
 }
 
 // KeepResolution records in the evidence of a step on an event clock that it may have happened up to millis milliseconds after its time, as

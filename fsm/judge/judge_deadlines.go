@@ -74,10 +74,11 @@ func (j *Judge) AwaitsStep(in *Instance) bool {
 	return mayTimeOut || version.RuleSet.HasPendingDeadline(in.Rules, in.State)
 }
 
-// RestartsTimeout reports whether an action that keeps a state restarts the transition timeout.
-func (sv *SpecVersionState) RestartsTimeout(state, action string) bool {
+// NeedsLoop reports whether the lack of an action that keeps a state could cause a finding: a rule expects or counts the action, or it
+// restarts the transition timeout.
+func (sv *SpecVersionState) NeedsLoop(state, action string) bool {
 	timed := sv.TimeSettings.Timeout > 0 && !sv.RuleSet.OwnsTimeout(nil, state)
-	return timed && !sv.Table().MakesNoProgress(model.Transition{From: state, Action: action, To: state})
+	return sv.RuleSet.Needs(action) || timed && !sv.Table().MakesNoProgress(model.Transition{From: state, Action: action, To: state})
 }
 
 // PastDeadline returns when an instance's deadline of the given kind falls due. The result over is set if that is before now, and such

@@ -42,6 +42,8 @@ func (sv *SpecVersionState) MissingStepOf(in *Instance, c *statev1.Step, reason 
 	case m.EventTime == 0:
 	case sv.Definition.GetArrivalOrder(), sv.beforeBeginning(in, m.Until):
 		m.EventTime, m.From, m.Until = 0, arrived, arrived
+	case reason == missingstep.NoAction && in.endsBeforeRecord(c): // a repeat follows the step whose state it repeats
+		m.EventTime = 0
 	default:
 		m.Until = min(m.Until+sv.TimeSettings.Tolerance, arrived)
 		afterUntimed := in.History.Has(in.Seq) && in.History.At(in.Seq).Untimed()
@@ -58,6 +60,15 @@ func (sv *SpecVersionState) MissingStepOf(in *Instance, c *statev1.Step, reason 
 		}
 	}
 	return m
+}
+
+// endsBeforeRecord reports whether c is a record of a source, and the latest step of the instance is one too and is not later.
+func (in *Instance) endsBeforeRecord(c *statev1.Step) bool {
+	if c.GetObservation().GetPosition() == nil || !in.History.Has(in.Latest()) {
+		return false
+	}
+	last := in.History.At(in.Latest())
+	return last.HasFlag(FromSource) && last.Happened() <= c.GetEventTime()
 }
 
 // NewMissingStep returns what an instance stores to remember that the step c is missing, as far as the step alone tells: its action, its

@@ -1,6 +1,7 @@
 package logcheck
 
 import (
+	"slices"
 	"time"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
@@ -15,13 +16,15 @@ type Gaps struct {
 	Start, Unreadable bool
 	// Repeats stands for the rows that repeat a state, and are steps in another order of a tie.
 	Repeats bool
+	// Loops stands for the rows that repeat a state, and may be steps that keep it.
+	Loops bool
 	// OtherState stands for the steps that have led to another state of adoption than the first of some tied rows suggests.
 	OtherState bool
 }
 
 // MayHaveGaps reports whether Judge.Check can find any gaps in a case.
 func (r *Reading) MayHaveGaps(c eventlog.Case) bool {
-	isOpen := r.mayHideSteps(c.Events) || r.mayBeAdoptedAtTie(c)
+	isOpen := r.mayHideSteps(c.Events) || r.mayHideLoops(c.Events) || r.mayBeAdoptedAtTie(c)
 	return isOpen || c.Unreadable != nil || r.mayHaveBegunEarlier(c)
 }
 
@@ -63,12 +66,34 @@ func (j *Judge) withGaps(c eventlog.Case, end time.Time, res Result) Result {
 	if deviations(res.Findings) > 0 && j.reading.mayHaveBegunEarlier(c) {
 		try(Gaps{Repeats: res.Gaps.Repeats, Start: true})
 	}
+	if deviations(res.Findings) > 0 && j.reading.mayHideLoops(c.Events) {
+		gaps := res.Gaps
+		gaps.Loops = true
+		other := j.check(j.spare, c, gaps, end)
+		if lacksDeviation(other.Findings, res.Findings) { // a deadline that is met makes room for the next, which may be missed
+			res = other
+		}
+	}
 	if deviations(res.Findings) > 0 && c.Unreadable != nil {
 		gaps := res.Gaps
 		gaps.Unreadable = true
 		try(gaps)
 	}
 	return res
+}
+
+// lacksDeviation reports whether some findings lack one of the deviations among others of the same case.
+func lacksDeviation(findings, others []Finding) bool {
+	type place struct {
+		kind Kind
+		rule string
+		line int
+	}
+	has := map[place]bool{}
+	for _, f := range findings {
+		has[place{f.Kind, f.Rule, f.Line}] = true
+	}
+	return slices.ContainsFunc(others, func(f Finding) bool { return f.Kind.Deviates() && !has[place{f.Kind, f.Rule, f.Line}] })
 }
 
 func deviations(findings []Finding) (n int) {
@@ -104,11 +129,37 @@ func (r Rows) At(i int) *typesv1.ExportRow {
 	if i < len(r.ties) {
 		t = r.ties[i]
 	}
-	begun, unreadable := r.gaps.Start && i == 0 && r.plan.After == 1, r.unreadableBefore(i)
-	if t.size == 0 && unreadable == 0 && !begun {
+	begun, unreadable, repeated := r.gaps.Start && i == 0 && r.plan.After == 1, r.unreadableBefore(i), r.repeatedBefore(i)
+	lacksSteps := begun || unreadable > 0 || repeated != nil
+	if t.size == 0 && !lacksSteps {
 		return nil
 	}
-	return &typesv1.ExportRow{TieStart: r.plan.Seq(t.start), TieSize: uint32(t.size), MayHaveBegunEarlier: begun, Unreadable: unreadable}
+	return &typesv1.ExportRow{
+		TieStart: r.plan.Seq(t.start), TieSize: uint32(t.size), MayHaveBegunEarlier: begun, Unreadable: unreadable, Repeated: repeated,
+	}
+}
+
+// repeatedBefore sums up the rows that repeat a state right before the i-th step, or returns nil.
+func (r Rows) repeatedBefore(i int) *typesv1.RepeatedRows {
+	if !r.gaps.Loops {
+		return nil
+	}
+	events := r.plan.between(i)
+	if i == 0 && len(events) > 0 && r.plan.beginsWithFirstRow() {
+		events = events[1:]
+	}
+	if len(events) == 0 {
+		return nil
+	}
+	rows := &typesv1.RepeatedRows{Count: uint32(len(events))}
+	for _, e := range events {
+		rows.HasData, rows.HasNegative = rows.HasData || e.Data != "", rows.HasNegative || e.Data.HasNegative()
+	}
+	first, last := events[0], events[len(events)-1]
+	if !first.Time.IsZero() && !last.Time.IsZero() {
+		rows.From, rows.Until = nanos(first.Time), nanos(last.Time.Add(last.Resolution))
+	}
+	return rows
 }
 
 // unreadableBefore counts the unreadable lines that may be steps right before the i-th one.

@@ -40,6 +40,8 @@ type Start struct {
 	Line int
 	// Resolution is how long after Time the case may have begun, such as a day if the log has only dates.
 	Resolution time.Duration
+	// byFirstRow is set if nothing else tells how the case begins.
+	byFirstRow bool
 }
 
 // Step is a request for a step. Its fields may be empty as in a spexv1.TransitionRequest. An event that repeats the state of its case
@@ -112,6 +114,8 @@ func (r *Reading) Plan(c eventlog.Case) Plan { return r.PlanWith(c, Gaps{}) }
 func (r *Reading) PlanWith(c eventlog.Case, gaps Gaps) Plan {
 	c.Events = withoutFarTimes(c.Events)
 	start := r.start(c, gaps)
+	hasOldState := r.old && len(c.Events) > 0 && c.Events[0].From != ""
+	start.byFirstRow = c.Begin == nil && !hasOldState
 	return Plan{Case: c, Start: start, Steps: r.steps(c.Events, cmp.Or(start.State, r.initial), start.Created, gaps), After: 1}
 }
 
@@ -122,6 +126,17 @@ func (r *Reading) Stepless(p *Plan, i int) (events []*eventlog.Event) {
 	if r == nil || !r.follows {
 		return nil
 	}
+	between := p.between(i)
+	for n := range between {
+		if between[n].Data != "" {
+			events = append(events, &between[n])
+		}
+	}
+	return events
+}
+
+// between returns the events without a step that come right before the i-th step, or after the last one.
+func (p *Plan) between(i int) []eventlog.Event {
 	from, to := 0, len(p.Events)
 	if i > 0 {
 		from = p.Steps[i-1].Event + 1
@@ -129,12 +144,12 @@ func (r *Reading) Stepless(p *Plan, i int) (events []*eventlog.Event) {
 	if i < len(p.Steps) {
 		to = p.Steps[i].Event
 	}
-	for n := from; n < to; n++ {
-		if p.Events[n].Data != "" {
-			events = append(events, &p.Events[n])
-		}
-	}
-	return events
+	return p.Events[min(from, to):to]
+}
+
+// beginsWithFirstRow reports whether the first event shows how the case begins, if it is no step.
+func (p *Plan) beginsWithFirstRow() bool {
+	return p.After == 1 && p.Start.byFirstRow
 }
 
 // creates reports whether an event only says that its case is in the initial state from now on. An action of the specification that

@@ -35,7 +35,7 @@ func (r *Reading) Repeats(p *Plan, n int) (all Repeats) {
 			next++
 		}
 		e := &p.Events[i]
-		if next < len(p.Steps) && p.Steps[next].Event == i || i == 0 && p.After == 1 && p.Begin == nil && (!r.old || e.From == "") {
+		if next < len(p.Steps) && p.Steps[next].Event == i || i == 0 && p.beginsWithFirstRow() {
 			continue
 		}
 		one := Repeats{Count: 1}
@@ -45,6 +45,22 @@ func (r *Reading) Repeats(p *Plan, n int) (all Repeats) {
 		all.Add(one)
 	}
 	return all
+}
+
+// mayHideLoops reports whether a row repeats a state from which a transition leads to itself, in a log of states alone.
+func (r *Reading) mayHideLoops(events []eventlog.Event) bool {
+	if r.mode != StatesAlone {
+		return false
+	}
+	state := r.initial
+	for _, e := range events {
+		repeats := e.State == state || e.State == e.From
+		if repeats && r.loops(e.State) {
+			return true
+		}
+		state = e.State
+	}
+	return false
 }
 
 func (n *names) loops(state string) bool { return n.joined[[2]string{state, state}] }

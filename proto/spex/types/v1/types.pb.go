@@ -3646,7 +3646,9 @@ type ExportRow struct {
 	// The instance may have had steps before the export began.
 	MayHaveBegunEarlier bool `protobuf:"varint,3,opt,name=may_have_begun_earlier,json=mayHaveBegunEarlier,proto3" json:"may_have_begun_earlier,omitempty"`
 	// How many unreadable lines may be steps right before this one.
-	Unreadable    uint32 `protobuf:"varint,4,opt,name=unreadable,proto3" json:"unreadable,omitempty"`
+	Unreadable uint32 `protobuf:"varint,4,opt,name=unreadable,proto3" json:"unreadable,omitempty"`
+	// The rows right before this one that have only repeated the state.
+	Repeated      *RepeatedRows `protobuf:"bytes,5,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3707,6 +3709,92 @@ func (x *ExportRow) GetUnreadable() uint32 {
 		return x.Unreadable
 	}
 	return 0
+}
+
+func (x *ExportRow) GetRepeated() *RepeatedRows {
+	if x != nil {
+		return x.Repeated
+	}
+	return nil
+}
+
+// RepeatedRows are rows of an export that only repeat a state. Each may stand for a step that keeps it, such as a second refund.
+type RepeatedRows struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Count uint32                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	// The rows lie between these times, in Unix nanoseconds. Both are 0 if a row has no time.
+	From  int64 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
+	Until int64 `protobuf:"varint,3,opt,name=until,proto3" json:"until,omitempty"`
+	// Some row has data, and some has a negative number in it.
+	HasData       bool `protobuf:"varint,4,opt,name=has_data,json=hasData,proto3" json:"has_data,omitempty"`
+	HasNegative   bool `protobuf:"varint,5,opt,name=has_negative,json=hasNegative,proto3" json:"has_negative,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepeatedRows) Reset() {
+	*x = RepeatedRows{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepeatedRows) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepeatedRows) ProtoMessage() {}
+
+func (x *RepeatedRows) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepeatedRows.ProtoReflect.Descriptor instead.
+func (*RepeatedRows) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *RepeatedRows) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *RepeatedRows) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *RepeatedRows) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *RepeatedRows) GetHasData() bool {
+	if x != nil {
+		return x.HasData
+	}
+	return false
+}
+
+func (x *RepeatedRows) GetHasNegative() bool {
+	if x != nil {
+		return x.HasNegative
+	}
+	return false
 }
 
 // Reading says how spex ingest has made a step of a record. It goes with a position whose source is the name of the mapping, perhaps
@@ -3784,7 +3872,7 @@ type Reading struct {
 
 func (x *Reading) Reset() {
 	*x = Reading{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3796,7 +3884,7 @@ func (x *Reading) String() string {
 func (*Reading) ProtoMessage() {}
 
 func (x *Reading) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3809,7 +3897,7 @@ func (x *Reading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reading.ProtoReflect.Descriptor instead.
 func (*Reading) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Reading) GetFirst() bool {
@@ -4021,7 +4109,7 @@ type LogPlace struct {
 
 func (x *LogPlace) Reset() {
 	*x = LogPlace{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4033,7 +4121,7 @@ func (x *LogPlace) String() string {
 func (*LogPlace) ProtoMessage() {}
 
 func (x *LogPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4046,7 +4134,7 @@ func (x *LogPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPlace.ProtoReflect.Descriptor instead.
 func (*LogPlace) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LogPlace) GetLog() uint32 {
@@ -4086,7 +4174,7 @@ type ReadingResult struct {
 
 func (x *ReadingResult) Reset() {
 	*x = ReadingResult{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4098,7 +4186,7 @@ func (x *ReadingResult) String() string {
 func (*ReadingResult) ProtoMessage() {}
 
 func (x *ReadingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4111,7 +4199,7 @@ func (x *ReadingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadingResult.ProtoReflect.Descriptor instead.
 func (*ReadingResult) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReadingResult) GetOtherMapping() bool {
@@ -4165,7 +4253,7 @@ type Past struct {
 
 func (x *Past) Reset() {
 	*x = Past{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4177,7 +4265,7 @@ func (x *Past) String() string {
 func (*Past) ProtoMessage() {}
 
 func (x *Past) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4190,7 +4278,7 @@ func (x *Past) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Past.ProtoReflect.Descriptor instead.
 func (*Past) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Past) GetActions() []string {
@@ -4251,7 +4339,7 @@ type PastStep struct {
 
 func (x *PastStep) Reset() {
 	*x = PastStep{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4263,7 +4351,7 @@ func (x *PastStep) String() string {
 func (*PastStep) ProtoMessage() {}
 
 func (x *PastStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4276,7 +4364,7 @@ func (x *PastStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastStep.ProtoReflect.Descriptor instead.
 func (*PastStep) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PastStep) GetAction() string {
@@ -4325,7 +4413,7 @@ type Once struct {
 
 func (x *Once) Reset() {
 	*x = Once{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4337,7 +4425,7 @@ func (x *Once) String() string {
 func (*Once) ProtoMessage() {}
 
 func (x *Once) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4350,7 +4438,7 @@ func (x *Once) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Once.ProtoReflect.Descriptor instead.
 func (*Once) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Once) GetKey() uint64 {
@@ -4401,7 +4489,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4413,7 +4501,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4426,7 +4514,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -4487,7 +4575,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[31]
+	mi := &file_spex_types_v1_types_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4499,7 +4587,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[31]
+	mi := &file_spex_types_v1_types_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4512,7 +4600,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{31}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -4578,7 +4666,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[32]
+	mi := &file_spex_types_v1_types_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4590,7 +4678,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[32]
+	mi := &file_spex_types_v1_types_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4603,7 +4691,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{32}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -4676,7 +4764,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[33]
+	mi := &file_spex_types_v1_types_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4688,7 +4776,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[33]
+	mi := &file_spex_types_v1_types_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4701,7 +4789,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{33}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -4751,7 +4839,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[34]
+	mi := &file_spex_types_v1_types_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4763,7 +4851,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[34]
+	mi := &file_spex_types_v1_types_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4776,7 +4864,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{34}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -4814,7 +4902,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[35]
+	mi := &file_spex_types_v1_types_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4826,7 +4914,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[35]
+	mi := &file_spex_types_v1_types_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4839,7 +4927,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{35}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Grant) GetRole() Role {
@@ -4887,7 +4975,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[36]
+	mi := &file_spex_types_v1_types_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4899,7 +4987,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[36]
+	mi := &file_spex_types_v1_types_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4912,7 +5000,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{36}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -5000,7 +5088,7 @@ type OutboxProgress struct {
 
 func (x *OutboxProgress) Reset() {
 	*x = OutboxProgress{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[37]
+	mi := &file_spex_types_v1_types_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5012,7 +5100,7 @@ func (x *OutboxProgress) String() string {
 func (*OutboxProgress) ProtoMessage() {}
 
 func (x *OutboxProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[37]
+	mi := &file_spex_types_v1_types_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5025,7 +5113,7 @@ func (x *OutboxProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxProgress.ProtoReflect.Descriptor instead.
 func (*OutboxProgress) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{37}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *OutboxProgress) GetStoredUntil() int64 {
@@ -5068,7 +5156,7 @@ type CommitLoss struct {
 
 func (x *CommitLoss) Reset() {
 	*x = CommitLoss{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[38]
+	mi := &file_spex_types_v1_types_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5080,7 +5168,7 @@ func (x *CommitLoss) String() string {
 func (*CommitLoss) ProtoMessage() {}
 
 func (x *CommitLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[38]
+	mi := &file_spex_types_v1_types_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5093,7 +5181,7 @@ func (x *CommitLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitLoss.ProtoReflect.Descriptor instead.
 func (*CommitLoss) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{38}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CommitLoss) GetSource() string {
@@ -5152,7 +5240,7 @@ type UnreadRows struct {
 
 func (x *UnreadRows) Reset() {
 	*x = UnreadRows{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[39]
+	mi := &file_spex_types_v1_types_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5164,7 +5252,7 @@ func (x *UnreadRows) String() string {
 func (*UnreadRows) ProtoMessage() {}
 
 func (x *UnreadRows) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[39]
+	mi := &file_spex_types_v1_types_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5177,7 +5265,7 @@ func (x *UnreadRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnreadRows.ProtoReflect.Descriptor instead.
 func (*UnreadRows) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{39}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *UnreadRows) GetFrom() int64 {
@@ -5218,7 +5306,7 @@ type LostCommit struct {
 
 func (x *LostCommit) Reset() {
 	*x = LostCommit{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[40]
+	mi := &file_spex_types_v1_types_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5230,7 +5318,7 @@ func (x *LostCommit) String() string {
 func (*LostCommit) ProtoMessage() {}
 
 func (x *LostCommit) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[40]
+	mi := &file_spex_types_v1_types_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5243,7 +5331,7 @@ func (x *LostCommit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostCommit.ProtoReflect.Descriptor instead.
 func (*LostCommit) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{40}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LostCommit) GetSource() string {
@@ -5288,7 +5376,7 @@ type UndoneStep struct {
 
 func (x *UndoneStep) Reset() {
 	*x = UndoneStep{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[41]
+	mi := &file_spex_types_v1_types_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5300,7 +5388,7 @@ func (x *UndoneStep) String() string {
 func (*UndoneStep) ProtoMessage() {}
 
 func (x *UndoneStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[41]
+	mi := &file_spex_types_v1_types_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5313,7 +5401,7 @@ func (x *UndoneStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndoneStep.ProtoReflect.Descriptor instead.
 func (*UndoneStep) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{41}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UndoneStep) GetSeq() uint64 {
@@ -5539,14 +5627,21 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
 	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
-	"\x06global\x18\x04 \x01(\bR\x06global\"\x98\x01\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\xd1\x01\n" +
 	"\tExportRow\x12\x1b\n" +
 	"\ttie_start\x18\x01 \x01(\x04R\btieStart\x12\x19\n" +
 	"\btie_size\x18\x02 \x01(\rR\atieSize\x123\n" +
 	"\x16may_have_begun_earlier\x18\x03 \x01(\bR\x13mayHaveBegunEarlier\x12\x1e\n" +
 	"\n" +
 	"unreadable\x18\x04 \x01(\rR\n" +
-	"unreadable\"\x94\a\n" +
+	"unreadable\x127\n" +
+	"\brepeated\x18\x05 \x01(\v2\x1b.spex.types.v1.RepeatedRowsR\brepeated\"\x8c\x01\n" +
+	"\fRepeatedRows\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\rR\x05count\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\x03R\x04from\x12\x14\n" +
+	"\x05until\x18\x03 \x01(\x03R\x05until\x12\x19\n" +
+	"\bhas_data\x18\x04 \x01(\bR\ahasData\x12!\n" +
+	"\fhas_negative\x18\x05 \x01(\bR\vhasNegative\"\x94\a\n" +
 	"\aReading\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\bR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
@@ -5896,7 +5991,7 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 20)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -5942,27 +6037,28 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(*Consequences)(nil),          // 41: spex.types.v1.Consequences
 	(*Position)(nil),              // 42: spex.types.v1.Position
 	(*ExportRow)(nil),             // 43: spex.types.v1.ExportRow
-	(*Reading)(nil),               // 44: spex.types.v1.Reading
-	(*LogPlace)(nil),              // 45: spex.types.v1.LogPlace
-	(*ReadingResult)(nil),         // 46: spex.types.v1.ReadingResult
-	(*Past)(nil),                  // 47: spex.types.v1.Past
-	(*PastStep)(nil),              // 48: spex.types.v1.PastStep
-	(*Once)(nil),                  // 49: spex.types.v1.Once
-	(*RunViolation)(nil),          // 50: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 51: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 52: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 53: spex.types.v1.Space
-	(*Memory)(nil),                // 54: spex.types.v1.Memory
-	(*Grant)(nil),                 // 55: spex.types.v1.Grant
-	(*Notifications)(nil),         // 56: spex.types.v1.Notifications
-	(*OutboxProgress)(nil),        // 57: spex.types.v1.OutboxProgress
-	(*CommitLoss)(nil),            // 58: spex.types.v1.CommitLoss
-	(*UnreadRows)(nil),            // 59: spex.types.v1.UnreadRows
-	(*LostCommit)(nil),            // 60: spex.types.v1.LostCommit
-	(*UndoneStep)(nil),            // 61: spex.types.v1.UndoneStep
-	nil,                           // 62: spex.types.v1.PastStep.DataEntry
-	(*durationpb.Duration)(nil),   // 63: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 64: google.protobuf.Timestamp
+	(*RepeatedRows)(nil),          // 44: spex.types.v1.RepeatedRows
+	(*Reading)(nil),               // 45: spex.types.v1.Reading
+	(*LogPlace)(nil),              // 46: spex.types.v1.LogPlace
+	(*ReadingResult)(nil),         // 47: spex.types.v1.ReadingResult
+	(*Past)(nil),                  // 48: spex.types.v1.Past
+	(*PastStep)(nil),              // 49: spex.types.v1.PastStep
+	(*Once)(nil),                  // 50: spex.types.v1.Once
+	(*RunViolation)(nil),          // 51: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 52: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 53: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 54: spex.types.v1.Space
+	(*Memory)(nil),                // 55: spex.types.v1.Memory
+	(*Grant)(nil),                 // 56: spex.types.v1.Grant
+	(*Notifications)(nil),         // 57: spex.types.v1.Notifications
+	(*OutboxProgress)(nil),        // 58: spex.types.v1.OutboxProgress
+	(*CommitLoss)(nil),            // 59: spex.types.v1.CommitLoss
+	(*UnreadRows)(nil),            // 60: spex.types.v1.UnreadRows
+	(*LostCommit)(nil),            // 61: spex.types.v1.LostCommit
+	(*UndoneStep)(nil),            // 62: spex.types.v1.UndoneStep
+	nil,                           // 63: spex.types.v1.PastStep.DataEntry
+	(*durationpb.Duration)(nil),   // 64: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 65: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -5972,71 +6068,72 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
 	19, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
 	20, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	63, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	63, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	64, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	64, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
 	22, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
 	21, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	63, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	64, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
 	36, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
 	26, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
 	28, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
 	27, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
 	25, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
-	63, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
+	64, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
 	24, // 20: spex.types.v1.Specification.rollout:type_name -> spex.types.v1.Rollout
-	63, // 21: spex.types.v1.Rollout.finish_after:type_name -> google.protobuf.Duration
+	64, // 21: spex.types.v1.Rollout.finish_after:type_name -> google.protobuf.Duration
 	7,  // 22: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	63, // 23: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	64, // 23: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
 	29, // 24: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
 	7,  // 25: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
 	30, // 26: spex.types.v1.Instruction.term:type_name -> spex.types.v1.TermInstruction
 	7,  // 27: spex.types.v1.TermInstruction.type:type_name -> spex.types.v1.DataType
 	2,  // 28: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	63, // 29: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	64, // 30: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	64, // 29: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	65, // 30: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
 	8,  // 31: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
 	9,  // 32: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
 	33, // 33: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
 	2,  // 34: spex.types.v1.PossibleDeviation.kind:type_name -> spex.types.v1.ReportKind
 	20, // 35: spex.types.v1.PossibleDeviation.transition:type_name -> spex.types.v1.Transition
 	31, // 36: spex.types.v1.PossibleDeviation.findings:type_name -> spex.types.v1.Finding
-	64, // 37: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	65, // 37: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
 	20, // 38: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
-	64, // 39: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	64, // 40: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	65, // 39: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	65, // 40: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
 	20, // 41: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
 	25, // 42: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
 	0,  // 43: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
 	0,  // 44: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
 	20, // 45: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
 	20, // 46: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	18, // 47: spex.types.v1.Reading.other_sources:type_name -> spex.types.v1.OtherSources
-	45, // 48: spex.types.v1.Reading.log_place:type_name -> spex.types.v1.LogPlace
-	42, // 49: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	48, // 50: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
-	62, // 51: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
-	64, // 52: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
-	13, // 53: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 54: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	20, // 55: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	14, // 56: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	15, // 57: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	16, // 58: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	17, // 59: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	64, // 60: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	64, // 61: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	64, // 62: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	59, // 63: spex.types.v1.CommitLoss.unread:type_name -> spex.types.v1.UnreadRows
-	64, // 64: spex.types.v1.LostCommit.time:type_name -> google.protobuf.Timestamp
-	61, // 65: spex.types.v1.LostCommit.steps:type_name -> spex.types.v1.UndoneStep
-	64, // 66: spex.types.v1.UndoneStep.event_time:type_name -> google.protobuf.Timestamp
-	67, // [67:67] is the sub-list for method output_type
-	67, // [67:67] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	44, // 47: spex.types.v1.ExportRow.repeated:type_name -> spex.types.v1.RepeatedRows
+	18, // 48: spex.types.v1.Reading.other_sources:type_name -> spex.types.v1.OtherSources
+	46, // 49: spex.types.v1.Reading.log_place:type_name -> spex.types.v1.LogPlace
+	42, // 50: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	49, // 51: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	63, // 52: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	65, // 53: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	13, // 54: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 55: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	20, // 56: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	14, // 57: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	15, // 58: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	16, // 59: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	17, // 60: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	65, // 61: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	65, // 62: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	65, // 63: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	60, // 64: spex.types.v1.CommitLoss.unread:type_name -> spex.types.v1.UnreadRows
+	65, // 65: spex.types.v1.LostCommit.time:type_name -> google.protobuf.Timestamp
+	62, // 66: spex.types.v1.LostCommit.steps:type_name -> spex.types.v1.UndoneStep
+	65, // 67: spex.types.v1.UndoneStep.event_time:type_name -> google.protobuf.Timestamp
+	68, // [68:68] is the sub-list for method output_type
+	68, // [68:68] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
@@ -6050,7 +6147,7 @@ func file_spex_types_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
 			NumEnums:      20,
-			NumMessages:   43,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
