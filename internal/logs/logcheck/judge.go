@@ -112,6 +112,8 @@ type Result struct {
 	bare bool
 	// steps counts the checked steps as a cluster does.
 	steps int64
+	// underRule has the rules under whose own entries the case is listed as not checked. As in a cluster, it gets no second entry for them.
+	underRule []string
 }
 
 // Judge checks cases, one at a time, in a shard of its own. It is not safe for concurrent use.
@@ -345,6 +347,9 @@ func (res *Result) AddVerdict(at Finding, forbidden string, origin *typesv1.Orig
 		case f.Kind != Unchecked:
 		case f.Rule == "" || as == ledger.AsPossible:
 			f.Possible = res.possibleOf(f.Rule, doubts)
+		case as == "" && !slices.Contains(res.underRule, f.Rule):
+			res.underRule = append(res.underRule, f.Rule)
+		case slices.Contains(res.underRule, f.Rule):
 		case as == ledger.AsAdoption || as == ledger.AsUnseen:
 			f.ListedAs = as
 		}

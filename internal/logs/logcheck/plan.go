@@ -196,7 +196,8 @@ func (r *Reading) steps(events []eventlog.Event, state string, created bool, gap
 
 // mayHideSteps reports whether a row that repeats the state may be a step in another order, as in a log of states alone with ties.
 func (r *Reading) mayHideSteps(events []eventlog.Event) bool {
-	return r.mode == StatesAlone && !r.old && hasTies(events)
+	isSearched := !r.old && !r.learned
+	return r.mode == StatesAlone && isSearched && hasTies(events)
 }
 
 // repeatsThatMayMove tells for each event whether another order may make it a step, if it repeats the state in that of the file.

@@ -174,7 +174,12 @@ func (c *caseRun) play(ctx context.Context, one eventlog.Case) error {
 		}
 	}
 	c.rows = logcheck.RowsOf(&c.Plan, gaps)
-	return c.playSteps(ctx)
+	err = c.playSteps(ctx)
+	// The answer to a first step also tells what its adoption leaves unchecked, and a later step may put an earlier one in doubt.
+	if c.rows.AreOpen() || c.tally.unchecked > 0 {
+		return cmp.Or(err, c.recount(ctx))
+	}
+	return err
 }
 
 // playSteps records the steps that the instance lacks, and lets the deadlines before the end of the log pass.
@@ -194,16 +199,13 @@ func (c *caseRun) playSteps(ctx context.Context) error {
 			return err
 		}
 	}
-	if !c.rows.AreOpen() {
+	if after == nil {
 		return nil
 	}
-	if err := c.recount(ctx); err != nil || after == nil {
+	if err := c.recount(ctx); err != nil {
 		return err
 	}
-	if err := c.expire(ctx, after); err != nil {
-		return err
-	}
-	return c.recount(ctx)
+	return c.expire(ctx, after)
 }
 
 // recount counts the steps as the history has them, and reads the state of the instance. Ties and gaps may have changed both since the
@@ -214,11 +216,11 @@ func (c *caseRun) recount(ctx context.Context) error {
 		return err
 	}
 	c.state = in.GetState()
-	if history.At(c.Seq(0)) == nil || history.At(c.Seq(len(c.Steps)-1)) == nil {
+	if history.At(c.Seq(0)) == nil || history.At(c.Seq(c.recorded-1)) == nil {
 		return nil
 	}
 	c.tally = tally{initDeviations: c.tally.initDeviations, repeated: c.tally.repeated}
-	for i := range c.Steps {
+	for i := range c.recorded {
 		if c.Counts(i) {
 			c.tally.count(history.At(c.Seq(i)), c.request(i))
 		}
