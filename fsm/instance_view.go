@@ -376,6 +376,7 @@ func (v *InstanceView) doubtsAboutMissingSteps() (list []Doubt) {
 		}
 		list = append(list, Doubt{"lacks_step", "lacks a step", fmt.Sprintf("It lacks %s, which %s.", name, missingstep.Why(m.Reason))})
 	}
+	list = slices.Compact(list)
 	if v.hadGap() {
 		list = append(list, Doubt{"gap", "gap", "Its source had a gap, whose steps were not checked."})
 	}

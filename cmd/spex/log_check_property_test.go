@@ -202,7 +202,9 @@ func (s session) findingsOfCluster(cases int64, doubted map[string]bool) (list [
 				list = append(list, step+" is forbidden")
 			}
 			for _, f := range st.Findings {
-				if !f.Withdrawn && (f.Kind != "rule_unchecked" || !doubted[moment]) {
+				mayHaveBeenMet := f.Rule == "soon" && f.Reason != nil && *f.Reason == "missing_step" // only a history notes that
+				isLeftOut := f.Kind == "rule_unchecked" && doubted[moment] || mayHaveBeenMet
+				if !f.Withdrawn && !isLeftOut {
 					list = append(list, step+": "+f.Explanation)
 				}
 			}

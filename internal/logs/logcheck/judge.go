@@ -288,19 +288,17 @@ func (res *Result) add(p *Plan, s *fsm.Checked) {
 	at := p.finding(s.Seq)
 	at.Step = model.Transition{From: s.From, Action: s.Action, To: s.State}
 	first := len(res.Findings)
-	res.AddVerdict(at, s.Forbidden, s.Origin, s.Findings.List(), s.PossibleDeviations())
+	res.AddVerdict(at, s.Forbidden, s.Origin, slices.DeleteFunc(slices.Clone(s.Findings.List()), isUncounted), s.PossibleDeviations())
 	for _, d := range s.PossibleDeviations() {
 		if !possible.IsUnnamed(d) {
 			res.addPossible(first, possibleAt(at, d))
 		}
 	}
-	// A deadline that a missing step may have ended in time leaves a finding in the history, but its rule counts as checked.
-	isUncounted := func(f Finding) bool {
-		return f.Kind == Unchecked && f.Rule != "" && !slices.Contains(s.UncheckedRules, f.Rule)
-	}
-	if res.Gaps != (Gaps{}) {
-		res.Findings = res.Findings[:first+len(slices.DeleteFunc(res.Findings[first:], isUncounted))]
-	}
+}
+
+// isUncounted reports whether a finding is about a deadline that a missing step may have met. Its rule counts as checked.
+func isUncounted(f *typesv1.Finding) bool {
+	return f.Rule != "" && f.Reason == rules.MissingStep && f.ListedAs == ""
 }
 
 // addPossible adds the finding for a possible deviation, in place of the one that only calls its step unchecked. The findings of that step
@@ -313,6 +311,8 @@ func (res *Result) addPossible(first int, f Finding) {
 		res.Findings = append(res.Findings, f)
 	case f.Rule == "" || res.Findings[first+i].Possible == nil:
 		res.Findings[first+i] = f
+	case res.Findings[first+i].Possible.GetId() != f.Possible.GetId(): // the same fault, for another reason
+		res.Findings = append(res.Findings, f)
 	}
 }
 

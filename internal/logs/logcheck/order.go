@@ -206,7 +206,8 @@ func (p *Plan) ties() (all []tie) {
 			a, b := p.Steps[from], p.Steps[to]
 			differ = differ || cmp.Or(cmp.Compare(a.Action, b.Action), cmp.Compare(a.To, b.To), cmp.Compare(p.Data(from), p.Data(to))) != 0
 		}
-		if differ && all == nil {
+		needsTie := differ || slices.ContainsFunc(p.Steps[from:to], func(s Step) bool { return s.repeats })
+		if needsTie && all == nil {
 			all = make([]tie, len(p.Steps))
 		}
 		for i := from; i < to && all != nil; i++ {

@@ -53,6 +53,8 @@ type Step struct {
 	Event int
 	// GivesValues is set if a step with From has the data of its event: the event has no second step, and rules read previous values.
 	GivesValues bool
+	// repeats is set if the event only repeats the state. A shard stores such a step only as part of a tie.
+	repeats bool
 }
 
 // Bare reports whether the case is only adopted, so that none of its steps is checked.
@@ -187,7 +189,7 @@ func (r *Reading) steps(events []eventlog.Event, state string, created bool, gap
 		case r.mode != StatesAlone:
 			steps = append(steps, Step{Action: e.Activity, To: e.State, Event: i})
 		case e.State != state, mayMove != nil && mayMove[i]:
-			steps = append(steps, Step{To: e.State, Event: i})
+			steps = append(steps, Step{To: e.State, Event: i, repeats: e.State == state})
 		}
 		state = e.State
 	}
