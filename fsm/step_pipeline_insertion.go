@@ -428,10 +428,15 @@ func (at *insertionPoint) restrictToLevel(level uint32) {
 }
 
 // gatherEvidence returns what a request tells about when its step happened, with a flag if it is dated before the beginning of its
-// instance. The evidence is empty if steps are judged in the order of their arrival, as on an event clock.
+// instance. If steps are judged in the order of their arrival, as on an event clock, the evidence only says whether a request with an
+// action has named its target, and only once a missing step has made that matter.
 func (p *stepPipeline) gatherEvidence(req *judge.StepRequest) judge.OrderEvidence {
 	if !p.judge.UsesOrderEvidence(p.version) || p.in.Rules.GetEventClock() {
-		return judge.OrderEvidence{}
+		namesBoth := p.cmd.GetAction() != "" && p.cmd.GetToState() != ""
+		matters := len(p.in.Missing) > 0 && p.entry.Level >= feature.ExportRows
+		var e judge.OrderEvidence
+		e.SetFlag(judge.NamedState, namesBoth && matters)
+		return e
 	}
 	if e, ok := p.plainEvidence(req); ok {
 		return e
