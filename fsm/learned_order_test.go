@@ -22,6 +22,7 @@ func TestAGuessedOrderProvesNothingInALearnedModel(t *testing.T) {
 				{"the second of two threads", file, paid + "close t=10.1s by=a; lend t=10.102s by=b; return t=10.104s by=b", marked, ""},
 				{"two threads with one end", file, paid + "close t=10.1s by=a; lend t=10.102s by=b", marked, "lend"},
 				{"the first of two threads", file, paid + "return>paid t=10.1s by=a; judge; lend t=10.102s by=b", excused, "return"},
+				{"a late step between the two", file, paid + "close t=10.1s by=a; charge n=1 t=10.04s by=c; lend t=10.15s by=b", marked, ""},
 				{"a step that is a little late", file, paid + "close t=10.5s by=a; lend t=10.1s by=b", marked, ""},
 				{"steps without times", file, "begin; close>closed by=a; pay>paid by=b", excused, both},
 				{"a record of a log", file, "begin; close t=10.5s at=log/1 log=plain; pay>paid t=10s at=log/2 log=plain", excused, both},

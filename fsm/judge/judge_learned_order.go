@@ -58,18 +58,23 @@ func (j *Judge) FitsOnlyEarlier(rec *InstanceRecord, version *SpecVersionState, 
 	return false
 }
 
-// rivalsOf returns the steps at the end of the history that the new step next may have happened before, the last one first.
+// rivalsOf returns the steps at the end of the history, the last one first, up to the first that the new step next may have happened
+// before. A step that arrived after a later one hides no rival.
 func (in *Instance) rivalsOf(next *Step, c closeStepCriteria) (rivals []*Step) {
-	when := next.TimelineStep(in.Seq+1, 0)
+	when, n := next.TimelineStep(in.Seq+1, 0), 0
 	for seq := in.Seq; seq > 1 && in.History.Has(seq) && len(rivals) < MaxCloseSteps; seq-- {
 		st := in.History.At(seq)
 		old := st.TimelineStep(seq, 0)
-		if when.Follows(&old, true) || old.Time <= when.Time && !st.IsCloseTo(next, c) {
+		isEarlier := old.Time <= when.Time && !st.IsCloseTo(next, c)
+		if when.Follows(&old, true) || isEarlier && st.HasFlag(NewestSoFar) {
 			break
 		}
 		rivals = append(rivals, st)
+		if !isEarlier {
+			n = len(rivals)
+		}
 	}
-	return rivals
+	return rivals[:n]
 }
 
 // actionRun is the recent steps of an instance without their states, whose names a learned model may choose freely.
