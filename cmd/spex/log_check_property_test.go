@@ -203,9 +203,7 @@ func (s session) findingsOfCluster(cases int64, doubted map[string]bool) (list [
 				list = append(list, step+" is forbidden")
 			}
 			for _, f := range st.Findings {
-				mayHaveBeenMet := f.Rule == "soon" && f.Reason != nil && *f.Reason == "missing_step" // only a history notes that
-				isLeftOut := f.Kind == "rule_unchecked" && doubted[moment] || mayHaveBeenMet
-				if !f.Withdrawn && !isLeftOut {
+				if !f.Withdrawn && (f.Kind != "rule_unchecked" || !doubted[moment]) {
 					list = append(list, step+": "+f.Explanation)
 				}
 			}

@@ -71,6 +71,8 @@ type Finding struct {
 	Origin *model.Transition
 	// Existing is set if it is about Plan.Past.
 	Existing bool
+	// uncounted is set if it is about a deadline that a missing step may have met. As in a cluster, its rule counts as checked.
+	uncounted bool
 }
 
 // DependsOnOrder reports whether the finding is a possible deviation that another order of the steps may avoid.
@@ -288,17 +290,12 @@ func (res *Result) add(p *Plan, s *fsm.Checked) {
 	at := p.finding(s.Seq)
 	at.Step = model.Transition{From: s.From, Action: s.Action, To: s.State}
 	first := len(res.Findings)
-	res.AddVerdict(at, s.Forbidden, s.Origin, slices.DeleteFunc(slices.Clone(s.Findings.List()), isUncounted), s.PossibleDeviations())
+	res.AddVerdict(at, s.Forbidden, s.Origin, s.Findings.List(), s.PossibleDeviations())
 	for _, d := range s.PossibleDeviations() {
 		if !possible.IsUnnamed(d) {
 			res.addPossible(first, possibleAt(at, d))
 		}
 	}
-}
-
-// isUncounted reports whether a finding is about a deadline that a missing step may have met. Its rule counts as checked.
-func isUncounted(f *typesv1.Finding) bool {
-	return f.Rule != "" && f.Reason == rules.MissingStep && f.ListedAs == ""
 }
 
 // addPossible adds the finding for a possible deviation, in place of the one that only calls its step unchecked. The findings of that step
@@ -347,6 +344,8 @@ func (res *Result) AddVerdict(at Finding, forbidden string, origin *typesv1.Orig
 		case f.Kind != Unchecked:
 		case f.Rule == "" || as == ledger.AsPossible:
 			f.Possible = res.possibleOf(f.Rule, doubts)
+		case as == "" && found.GetReason() == rules.MissingStep:
+			f.uncounted = true
 		case as == "" && !slices.Contains(res.underRule, f.Rule):
 			res.underRule = append(res.underRule, f.Rule)
 		case slices.Contains(res.underRule, f.Rule):

@@ -139,6 +139,9 @@ func (s *Summary) AddWithoutCase(res *Result) {
 }
 
 func (s *Summary) addFinding(f *Finding) {
+	if f.uncounted {
+		return
+	}
 	s.Findings[f.Kind]++
 	key := keyOf(f)
 	key.spec, key.listedAs = f.Spec, f.ListedAs
