@@ -437,7 +437,7 @@ func TestFrontiersEqualTheModels(t *testing.T) {
 				From: v.State, Action: rapid.SampledFrom([]string{"a", "b", "c", "evil", spec.Internal}).Draw(rt, "action"),
 				To: rapid.SampledFrom([]string{"s0", "s1", "s2", "s3", "new"}).Draw(rt, "state"),
 			}
-			res := l.Do(stepCommand(w.key, next.Action, next.To, &statev1.Step{})).(*StepResult)
+			res := l.Do(stepCommand(w.key, next.Action, next.To, &statev1.Step{Stamp: oneThread})).(*StepResult)
 			w.run = append(w.run, next.Action)
 			leaves := !w.left && !known[next]
 			w.left = w.left || leaves

@@ -571,6 +571,13 @@ func (r *reference) expect(res machine.Result, reason typesv1.Reason) {
 
 func (r *reference) checkInit(c *statev1.InitInstance, res machine.Result) {
 	id, body := r.ident(c.GetKey()), fmt.Sprint("init ", c.GetSpec(), c.GetInitialState(), c.GetMeta())
+	// The beginning of another specification clashes whatever its request id, unless it may be the retry of one for a deleted instance.
+	mayBeRetry := slices.ContainsFunc(id.requests, func(req *refRequest) bool { return req.id == c.GetRequestId() && req.body == body })
+	mayBeRetry = mayBeRetry || refusal.ReasonOf(machinetest.AsErr(res)) == typesv1.Reason_REASON_OUTCOME_UNKNOWN
+	if id.live != nil && id.live.spec.Name != c.GetSpec() && !mayBeRetry {
+		r.expect(res, typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE)
+		return
+	}
 	if in := id.live; in != nil && c.GetRequestId() != "" && in.initID == c.GetRequestId() {
 		if in.initBody != body {
 			r.expect(res, typesv1.Reason_REASON_REQUEST_ID_REUSED)

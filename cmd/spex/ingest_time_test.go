@@ -20,7 +20,7 @@ func TestABackfillFindsWhatWasForgotten(t *testing.T) {
 	s.says("deviations --summary -o json", 0, `"kind": "source_behind"`, `"source": "bills"`)
 
 	s.bills("", everyBill, "b close 0 3000", "c charge 1 3001")
-	s.sh.stdin += "{}\n"
+	s.sh.stdin += `{"bill": "x"}` + "\n" // a bad record without an instance would excuse all deadlines
 	s.says("ingest m.yaml --more-follows", 1, "not everything was checked: a source has lost records")
 	s.says("deviations", 0, `source "bills" skipped records`, "1 record")
 	s.says("ingest release bill", 1, `nothing in the namespace "default" waits for the source "bill"`)

@@ -200,7 +200,7 @@ func TestAResetKnowsEveryTime(t *testing.T) {
 	const (
 		ownCode   = "course HeldStepRecord.time HeldStepRecord.until last_violation_time last_unchecked_time due event_due LostCommit.time "
 		notOfLogs = "event_time first_event_time last_event_time quiet_until happened idle_due deadline expires_at Decision.until within again recovered commit_time held_nanos tolerance_nanos row_time fallback_time others_stored " +
-			"repeated_at "
+			"repeated_at RepeatedRows.from RepeatedRows.until "
 		requestIDs = "evicted_through ahead_times ErasedRequests.time "
 		dropped    = "seal_deadline dropped_at "
 		counts     = "ReleaseRecord.findings ImpactRecord.noted "
