@@ -313,7 +313,11 @@ func testEveryNodeBeginsInTheAppliedVersion(t *testing.T) {
 			t.Errorf("node %d began in version %d, want %d: %v", i%3, resp.GetSpecVersion(), version, err)
 		}
 	}
-	c.Silence((leader + 1) % 3)
+	follower := (leader + 1) % 3
+	if follower == c.Leader(0, 1) { // to move instances, the call would wait for the shard's next leader
+		follower = (leader + 2) % 3
+	}
+	c.Silence(follower)
 	defer c.Heal()
 	within(t, 2*time.Second, "a change while a node is silent", func() { change() })
 }
