@@ -231,7 +231,7 @@ func (j *Judge) countTimeout(key machine.Key, in *Instance, seq uint64, at int64
 		State:      st.T.To,
 		Deadline:   at,
 		Rejected:   rejectsTimeout(j.Spec(in.Spec).Definition.GetErrorPolicy()),
-		Revisable:  j.Entry.Level >= feature.Order && st.EventTime != 0,
+		Revisable:  j.Entry.Level >= feature.Order && (st.EventTime != 0 || st.IsDatedByArrival()),
 		Finding:    f,
 	}
 	j.Report(r)

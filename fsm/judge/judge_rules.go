@@ -231,7 +231,8 @@ func (j *Judge) reportOfFinding(version *SpecVersionState, key machine.Key, in *
 	if in.History.Has(f.Seq) && !f.ExistingRows {
 		st := in.History.At(f.Seq)
 		r.Transition, r.EventTime, r.Data = machine.TransitionProto(*st.T), st.EventTime, string(st.Data)
-		canBeMet := f.Deadline != nil && st.EventTime != 0 && !in.Rules.GetEventClock()
+		isDated := st.EventTime != 0 || st.IsDatedByArrival()
+		canBeMet := f.Deadline != nil && isDated && !in.Rules.GetEventClock()
 		r.Revisable = j.Entry.Level >= feature.Order && !f.Withdrawn && (st.HasFlag(Movable) || canBeMet || j.mayBeExcused(version, in, st))
 		if f.Revised && f.Deadline == nil {
 			r.StepTime = st.Time

@@ -41,8 +41,12 @@ rules:
 	paid := time.Now()
 	step(t, cl, id, "pay", "paid", client.WithData(map[string]string{"amount": "987654"}))
 	time.Sleep(5 * time.Second)
+	if early := hook.received(); len(early) > 0 {
+		t.Fatalf("messages about findings that have not settled: %+v", early)
+	}
+	time.Sleep(15 * time.Second)
 	step(t, cl, id, "ship", "sent", client.WithEventTime(paid))
-	time.Sleep(15 * time.Second) // what is found about a step with an event time has to settle
+	time.Sleep(15 * time.Second) // the findings have to settle
 	events := hook.received()
 	for _, want := range []string{"987654 <= 100 is false", "overdue by rule soon", "small could not be checked", "order: timeout in paid", "soon is withdrawn", "paid is withdrawn"} {
 		if len(events) != 6 || !slices.ContainsFunc(events, func(e receivedEvent) bool { return strings.Contains(e.Data.Title+e.Data.Text, want) }) {
