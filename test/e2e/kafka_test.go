@@ -65,12 +65,13 @@ func jobEvents(prefix string, jobs int) (events []jobEvent, histories map[string
 	return events, histories
 }
 
-// kafkaEnvelopes has for each envelope the step of its mapping, and the value of an event.
+// kafkaEnvelopes has for each envelope the step of its mapping, and the value of an event. A position proves the order of close events,
+// which may have several producers.
 var kafkaEnvelopes = map[string]struct {
 	step  string
 	value func(jobEvent) string
 }{
-	"json": {`{spec: job, id: e._kafka.key, state: e.state, begins: e.first, event_id: e.n, data: {cost: e.cost}}`, func(e jobEvent) string {
+	"json": {`{spec: job, id: e._kafka.key, state: e.state, begins: e.first, event_id: e.n, position: e.n, data: {cost: e.cost}}`, func(e jobEvent) string {
 		return fmt.Sprintf(`{"n":%d,"state":%q,"first":%t,"cost":1.20}`, e.number, e.state, e.first)
 	}},
 	"debezium": {`{spec: job, id: e.after.id, state: e.after.state, begins: 'e.op == "c"', data: {cost: e.after.cost}}`, func(e jobEvent) string {
@@ -78,7 +79,7 @@ var kafkaEnvelopes = map[string]struct {
 		return fmt.Sprintf(`{"schema":%s,"payload":{"op":%q,"after":{"id":%q,"state":%q,"cost":%q},"source":{"lsn":%d}}}`,
 			schema, map[bool]string{true: "c", false: "u"}[e.first], e.job, e.state, base64.StdEncoding.EncodeToString([]byte{120}), e.number)
 	}},
-	"cloudevents": {`{spec: job, id: e.subject, state: e.data.state, begins: 'e.type == "new"', data: {cost: e.data.cost}}`, func(e jobEvent) string {
+	"cloudevents": {`{spec: job, id: e.subject, state: e.data.state, begins: 'e.type == "new"', position: int(e.id), data: {cost: e.data.cost}}`, func(e jobEvent) string {
 		return fmt.Sprintf(`{"specversion":"1.0","id":"%d","source":"/queue","type":%q,"subject":%q,"data":{"state":%q,"cost":1.20}}`,
 			e.number, map[bool]string{true: "new", false: "changed"}[e.first], e.job, e.state)
 	}},
