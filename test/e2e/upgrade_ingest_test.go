@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -73,14 +74,19 @@ func startTanks(s *servers, old string) *tanks {
 	if _, err := k.c.ApplyYAML(t.Context(), "tank.yaml", []byte(tankSpec)); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(k.mapping, fmt.Appendf(nil, tankMapping, log.Name(), filepath.Join(s.dir, "ingest")), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	k.startIngest(old)
 	return k
 }
 
 func (k *tanks) startIngest(program string) {
+	text := fmt.Sprintf(tankMapping, k.log.Name(), filepath.Join(k.s.dir, "ingest"))
+	if program != binary && k.s.featureLevel() < 9 { // that release lacks the key, and always trusts the order of a log
+		text = strings.Replace(text, "clock_skew: any\n", "", 1)
+	}
+	err := os.WriteFile(k.mapping, []byte(text), 0o600)
+	if err != nil {
+		k.s.t.Fatal(err)
+	}
 	k.ingest = k.s.startEndless(program, "ingest", k.mapping, "--namespace", "tanks", "-o", "json")
 }
 

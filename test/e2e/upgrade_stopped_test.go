@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/longlived"
+	"github.com/spexio/spex/internal/wire/protocol"
 )
 
 // earlierBinaries is the environment variable with programs from before the last release, separated like a PATH. They write the data
@@ -189,7 +190,13 @@ func TestReleasedLongInstances(t *testing.T) {
 			s := newServers(t, 1, "--shards", "2")
 			s.commands = old
 			s.startRelease(old)
-			nd, c, hadPieces := s.nodes[0], s.dial(), s.featureLevel() >= 12
+			// The early releases refuse a step that names its thread, but ignore a header that does.
+			c, err := client.Dial(protocol.WithProcess(t.Context(), "test#1"), client.Options{Addresses: s.addresses(), Timeout: time.Minute})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			nd, hadPieces := s.nodes[0], s.featureLevel() >= 12
 			diaries := longlived.Begin(t, c, longlived.Options{Name: "diary", Mark: "dear"})
 			s.upgradeOnlyNode()
 			if !hadPieces {
