@@ -141,6 +141,7 @@ func TestOneRoundServesAllWaitingReads(t *testing.T) {
 		synctest.Wait()
 		close(gate)
 		wg.Wait()
+		synctest.Wait() // a round ends with its first answer, perhaps before the other voter is asked
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if len(c.asked) != 4 {
