@@ -35,7 +35,8 @@ func (r *Reading) Repeats(p *Plan, n int) (all Repeats) {
 			next++
 		}
 		e := &p.Events[i]
-		if next < len(p.Steps) && p.Steps[next].Event == i || i == 0 && p.beginsWithFirstRow() {
+		isStep := next < len(p.Steps) && p.Steps[next].Event == i
+		if isStep || i == 0 && p.beginsWithFirstRow() {
 			continue
 		}
 		one := Repeats{Count: 1}
