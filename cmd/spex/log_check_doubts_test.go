@@ -125,3 +125,20 @@ func TestARepeatedRowExcusesWhatItsStepCouldExplain(t *testing.T) {
 		})
 	}
 }
+
+// The fault that a repeated row explains may show only in a later export.
+func TestARepeatedRowExcusesAFaultOfTheNextExport(t *testing.T) {
+	long.InGate(t)
+	s := presentSession(t)
+	const head = "name: loan\ntransitions: [[draft, fund, funded], [funded, remind, funded], [funded, repay, repaid]]\n"
+	for i, rule := range []string{"action: fund, expect: remind, within: 3h", "action: repay, require: count.remind >= 1"} {
+		own := fmt.Sprint(" --namespace exports-", i)
+		s.write("loan.yaml", head+"rules: [{name: reminded, "+rule+"}]")
+		s.says("spec apply loan.yaml"+own, 0)
+		const replay = "replay export --spec loan --states-only --continue"
+		s.write("export", logText("case,status,time|a,draft,@1|a,funded,@2|a,funded,@4"))
+		s.says(replay+own, 1, "repeated state", "!DEVIATION")
+		s.write("export", logText("case,status,time|a,repaid,@9"))
+		s.says(replay+own, 1, "possible deviation", "!DEVIATION")
+	}
+}

@@ -24,7 +24,7 @@ type Gaps struct {
 
 // MayHaveGaps reports whether Judge.Check can find any gaps in a case.
 func (r *Reading) MayHaveGaps(c eventlog.Case) bool {
-	isOpen := r.mayHideSteps(c.Events) || r.mayHideLoops(c.Events) || r.mayBeAdoptedAtTie(c)
+	isOpen := r.mayHideSteps(c.Events) || r.MayHideLoops(c.Events) || r.mayBeAdoptedAtTie(c)
 	return isOpen || c.Unreadable != nil || r.mayHaveBegunEarlier(c)
 }
 
@@ -66,7 +66,7 @@ func (j *Judge) withGaps(c eventlog.Case, end time.Time, res Result) Result {
 	if deviations(res.Findings) > 0 && j.reading.mayHaveBegunEarlier(c) {
 		try(Gaps{Repeats: res.Gaps.Repeats, Start: true})
 	}
-	if deviations(res.Findings) > 0 && j.reading.mayHideLoops(c.Events) {
+	if deviations(res.Findings) > 0 && j.reading.MayHideLoops(c.Events) {
 		gaps := res.Gaps
 		gaps.Loops = true
 		other := j.check(j.spare, c, gaps, end)

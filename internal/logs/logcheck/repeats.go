@@ -48,8 +48,8 @@ func (r *Reading) Repeats(p *Plan, n int) (all Repeats) {
 	return all
 }
 
-// mayHideLoops reports whether a row repeats a state from which a transition leads to itself, in a log of states alone.
-func (r *Reading) mayHideLoops(events []eventlog.Event) bool {
+// MayHideLoops reports whether a row repeats a state from which a transition leads to itself, in a log of states alone.
+func (r *Reading) MayHideLoops(events []eventlog.Event) bool {
 	if r.mode != StatesAlone {
 		return false
 	}

@@ -162,6 +162,9 @@ func (c *caseRun) play(ctx context.Context, one eventlog.Case) error {
 	if err != nil {
 		return err
 	}
+	if c.replayer.continues { // the fault that a repeated row explains may be in a later export
+		gaps.Loops = c.replayer.reading.MayHideLoops(one.Events)
+	}
 	c.Plan, c.gaps = c.replayer.reading.PlanWith(one, gaps), gaps
 	if c.replayer.continues {
 		if err := c.resume(ctx); err != nil {
@@ -240,7 +243,7 @@ func (c *caseRun) isOvertaken(ctx context.Context) bool {
 
 // expire lets the deadlines before the end of the log pass, after the last step of the case.
 func (c *caseRun) expire(ctx context.Context, after *typesv1.ExportRow) error {
-	if !c.replayer.clock.wanted || c.isOvertaken(ctx) {
+	if !c.replayer.hasToEnd(after) || c.isOvertaken(ctx) {
 		return nil
 	}
 	return c.replayer.expire(ctx, c.ID, c.state, c.Seq(c.recorded), after)

@@ -103,15 +103,24 @@ func (c *caseRun) beginAnew(ctx context.Context) error {
 	return err
 }
 
+// hasToEnd reports whether the cluster must hear of the end of a case: to let deadlines pass, or to keep the repeated rows after its last
+// step for a later export. row says what may be missing there, and may be nil.
+func (r *replayer) hasToEnd(row *typesv1.ExportRow) bool {
+	hasDeadlines := r.clock.wanted && !r.clock.end.IsZero()
+	return hasDeadlines || r.continues && row.GetRepeated() != nil
+}
+
 // expire lets the deadlines before the end of the log pass, for an instance that gets no step. It does nothing unless the instance is
 // in the state, and next is the number of its next step. row says what may be missing until then, and may be nil.
 func (r *replayer) expire(ctx context.Context, id, state string, next uint64, row *typesv1.ExportRow) error {
-	if !r.clock.wanted || r.clock.end.IsZero() {
+	if !r.hasToEnd(row) {
 		return nil
 	}
-	_, err := r.send(ctx, &spexv1.TransitionRequest{
-		Id: id, ToState: state, ExpectedSeq: next, QuietUntil: timestampOf(r.clock.end), ExportRow: row,
-	})
+	req := &spexv1.TransitionRequest{Id: id, ToState: state, ExpectedSeq: next, ExportRow: row}
+	if r.clock.wanted {
+		req.QuietUntil = timestampOf(r.clock.end)
+	}
+	_, err := r.send(ctx, req)
 	if failed(err) && !errors.Is(err, client.ErrSequenceMismatch) && !errors.Is(err, client.ErrInstanceNotFound) {
 		return err
 	}
