@@ -142,3 +142,19 @@ func TestARepeatedRowExcusesAFaultOfTheNextExport(t *testing.T) {
 		s.says(replay+own, 1, "possible deviation", "!DEVIATION")
 	}
 }
+
+// The first row fits two states, so the case may have begun before the first export.
+func TestTheStartOfAnExportExcusesAFaultOfTheNext(t *testing.T) {
+	long.InGate(t)
+	s := presentSession(t)
+	s.write("loan.yaml", "name: loan\ntransitions: [[draft, sign, offered], [offered, fund, funded], [funded, sign, extended], [extended, repay, repaid]]")
+	for i, c := range []struct{ flags, want string }{{"", "!DEVIATION"}, {" --complete", "DEVIATION"}} {
+		own := fmt.Sprint(" --namespace exports-", i)
+		s.says("spec apply loan.yaml"+own, 0)
+		replay := "replay export --spec loan --actions-only --continue" + c.flags + own
+		s.write("export", logText("case,activity,time|a,sign,@1"))
+		s.says(replay, 0)
+		s.write("export", logText("case,activity,time|a,repay,@9"))
+		s.says(replay, 1, c.want)
+	}
+}

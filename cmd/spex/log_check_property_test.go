@@ -137,8 +137,7 @@ func TestLogCheckAgreesWithReplay(t *testing.T) {
 		if status == cli.ExitFailed || strings.Contains(flags, "--adopt") || learns {
 			return
 		}
-		hasGaps := strings.Contains(s.sh.stdin, "damaged") || len(doubted) > 0
-		if hasTies(rows) || hasGaps { // the rest of a tie, or the fault that a gap explains, may be in the other export
+		if hasTies(rows) || strings.Contains(s.sh.stdin, "damaged") { // the rest of a tie or a gap may be in the other export
 			return
 		}
 		end := rapid.SampledFrom(rows).Draw(rt, "last row of the first export").hour

@@ -10,7 +10,7 @@ import (
 )
 
 // Gaps says which steps count as missing in a case. A case gets only the gaps that explain one of its faults, so that a correct case is
-// not listed for them.
+// not listed for them. If a later export may continue it, it also gets Start and Loops without a fault.
 type Gaps struct {
 	// Start stands for the steps before the log began, and Unreadable for the lines of eventlog.Case.Unreadable.
 	Start, Unreadable bool
@@ -25,7 +25,7 @@ type Gaps struct {
 // MayHaveGaps reports whether Judge.Check can find any gaps in a case.
 func (r *Reading) MayHaveGaps(c eventlog.Case) bool {
 	isOpen := r.mayHideSteps(c.Events) || r.MayHideLoops(c.Events) || r.mayBeAdoptedAtTie(c)
-	return isOpen || c.Unreadable != nil || r.mayHaveBegunEarlier(c)
+	return isOpen || c.Unreadable != nil || r.MayHaveBegunEarlier(c)
 }
 
 // mayBeAdoptedAtTie reports whether adoption is asked for, and several rows may be the first of a case.
@@ -33,8 +33,8 @@ func (r *Reading) mayBeAdoptedAtTie(c eventlog.Case) bool {
 	return r.opts.Adopt && len(c.Events) > 1 && c.Events[1].Tied
 }
 
-// mayHaveBegunEarlier reports whether a case is begun in the initial state, although neither its first row nor the user says that it is new.
-func (r *Reading) mayHaveBegunEarlier(c eventlog.Case) bool {
+// MayHaveBegunEarlier reports whether a case is begun in the initial state, although neither its first row nor the user says that it is new.
+func (r *Reading) MayHaveBegunEarlier(c eventlog.Case) bool {
 	if r.opts.Complete || r.opts.Adopt {
 		return false
 	}
@@ -63,7 +63,7 @@ func (j *Judge) withGaps(c eventlog.Case, end time.Time, res Result) Result {
 	if deviations(res.Findings) > 0 && j.reading.mayBeAdoptedAtTie(c) {
 		try(Gaps{Repeats: res.Gaps.Repeats, OtherState: true})
 	}
-	if deviations(res.Findings) > 0 && j.reading.mayHaveBegunEarlier(c) {
+	if deviations(res.Findings) > 0 && j.reading.MayHaveBegunEarlier(c) {
 		try(Gaps{Repeats: res.Gaps.Repeats, Start: true})
 	}
 	if deviations(res.Findings) > 0 && j.reading.MayHideLoops(c.Events) {

@@ -162,8 +162,9 @@ func (c *caseRun) play(ctx context.Context, one eventlog.Case) error {
 	if err != nil {
 		return err
 	}
-	if c.replayer.continues { // the fault that a repeated row explains may be in a later export
+	if c.replayer.continues { // the fault that these gaps explain may be in a later export
 		gaps.Loops = c.replayer.reading.MayHideLoops(one.Events)
+		gaps.Start = c.replayer.reading.MayHaveBegunEarlier(one)
 	}
 	c.Plan, c.gaps = c.replayer.reading.PlanWith(one, gaps), gaps
 	if c.replayer.continues {
